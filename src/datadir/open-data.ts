@@ -1,7 +1,7 @@
 /** Creates and locks the data directory, and opens its backend and its WAL. */
 
 import { existsSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { Config } from "../config/config.ts";
 import { followMemoryBudget } from "../config/memory-budget.ts";
 import { messageOf } from "../lib/caught.ts";
@@ -512,7 +512,7 @@ async function createGuardOrWarn(member: string, logger: Logger): Promise<void> 
 
 /** Returns the reason of a failure, which must not keep the member from its data. */
 async function restoreGuardOrWarn(
-  { member, storeId }: Inventory,
+  { dataDir, member, log, storeId }: Inventory,
   { position, checkAtOpen }: Backend,
   logger: Logger,
 ): Promise<string | undefined> {
@@ -520,6 +520,18 @@ async function restoreGuardOrWarn(
   try {
     const dir = await restoreGuard(member, isCorrupt ? undefined : { storeId, position });
     if (dir === undefined) return undefined;
+
+    const { findOwnSnapshot } = await import("./stop-snapshot-file.ts");
+    const own = await findOwnSnapshot({ dataDir, walDir: log }).catch(() => undefined);
+    const isOwn = own !== undefined && dirname(own.path) === dir;
+    if (isOwn && (isCorrupt || own.position.appliedIndex > position.appliedIndex)) {
+      const state = isCorrupt ? "is corrupt" : "lacks some of its writes";
+      logger.at("datadir").warn(`kept the snapshot of the last stop, because the database ${state}`, {
+        path: own.path,
+        action: "keep it until the member has recovered: a single member can rebuild its database from it",
+      });
+      return undefined;
+    }
 
     logger.at("datadir").warn("moved member/snap/db aside, because it does not match the database", {
       dir,

@@ -3,6 +3,7 @@
  * opening that file, and names the data from which the snapshot was taken.
  */
 import { assert } from "../lib/assert.ts";
+import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
 import type { BackendPosition } from "../storage/backend/backend.ts";
 
 /** The first line of the header, by which the file and its copies are recognized. */
@@ -28,6 +29,8 @@ Term: ${position.appliedTerm}
 Revision: ${position.revision}
 `;
 
+const linesPattern = /^Data directory ID: (\S+)\nApplied index: (\d+)\nTerm: (\d+)\nRevision: (\d+)$/m;
+
 /** `memberId` is hexadecimal, and only for the reader. */
 export function stopSnapshotHeader(memberId: string, data: DataIdentity): Uint8Array {
   const text = `${stopSnapshotTitle}
@@ -42,7 +45,7 @@ etcd cannot start on this file. Its tools accept the snapshot without this text:
 
     tail -c +${stopSnapshotHeaderBytes + 1} THIS-FILE > snapshot.db
 
-The member itself does not need the file: its data is in member/snap/etclite and member/wal. Its next start replaces the
+The member needs the file only for a repair: its data is in member/snap/etclite and member/wal. Its next start replaces the
 snapshot with a placeholder, so a copy that is made while it runs, or after a crash, has no data.
 
 To migrate the member to etcd, export it:
@@ -56,6 +59,20 @@ To migrate the member to etcd, export it:
 /** Whether a file that starts with `head` is the snapshot of a stopped member. */
 export const isStopSnapshot = (head: Uint8Array): boolean =>
   new TextDecoder().decode(head).startsWith(stopSnapshotTitle);
+
+/** Returns the data that a header names, or undefined if `head` is none. */
+export function identityIn(head: Uint8Array): DataIdentity | undefined {
+  const match = linesPattern.exec(new TextDecoder().decode(head));
+  if (match === null || !isStopSnapshot(head)) return undefined;
+
+  const [, storeId, index, term, revision] = match;
+  const position = {
+    appliedIndex: Number(index) as RaftIndex,
+    appliedTerm: Number(term) as Term,
+    revision: Number(revision) as Revision,
+  };
+  return { storeId, position };
+}
 
 /** Whether it was taken from `data`. `head` must be the entire header. */
 export const isSnapshotOf = (head: Uint8Array, data: DataIdentity): boolean =>

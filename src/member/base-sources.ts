@@ -7,7 +7,7 @@ import { MeteredTarget } from "../backup/restore/metered-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import type { Config } from "../config/config.ts";
 import { readHistoryState } from "../datadir/history-state.ts";
-import { storesDirOf } from "../datadir/layout.ts";
+import { dirsOf, storesDirOf } from "../datadir/layout.ts";
 import { abortable } from "../lib/aborted.ts";
 import type { Logger } from "../lib/logger.ts";
 import { readPosition } from "../recovery/ask-backup.ts";
@@ -17,6 +17,8 @@ import type { BaseSource } from "../recovery/rebuild/base-source.ts";
 import { peerBases } from "../recovery/rebuild/peer-base.ts";
 import type { Uploads, WithSources } from "../recovery/rebuild/perform.ts";
 import { clusterSources, singleSources } from "../recovery/rebuild/rebuild-member.ts";
+import { snapshotSources } from "../recovery/rebuild/snapshot-base.ts";
+import type { WalSurvey } from "../recovery/rebuild/survey-wal.ts";
 import { withoutDatabase } from "../replication/raft/auto/auto-bootstrap.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { networkHostOf } from "./auto/auto-host.ts";
@@ -41,13 +43,23 @@ export function baseSourcesOf(
   const createNonce = () => randomBytes(16).toString("hex");
   return async (wal, use) => {
     const backup = await backupSources(environment, !hasPeers, responseMsMax);
-    if (!hasPeers) return use(singleSources(backup));
+    if (!hasPeers) return use(await sourcesOfSingle(environment, wal, backup));
 
     return withoutDatabase(networkHostOf(environment), wal, async (network) => {
       const { sources, view } = await peerBases({ ...network, createNonce }, wal.end);
       return use(clusterSources(sources, backup), view);
     });
   };
+}
+
+async function sourcesOfSingle(
+  { config, signal }: Environment,
+  wal: WalSurvey,
+  backup: readonly BaseSource[],
+): Promise<BaseSource[]> {
+  const uploadedIndex = backup.length > 0 ? await uploadsOf(config).recordedIndex() : 0;
+  const isWalComplete = wal.isIntact && uploadedIndex <= wal.end.index;
+  return singleSources(backup, await snapshotSources(dirsOf(config), signal), isWalComplete);
 }
 
 async function backupSources(

@@ -28,6 +28,10 @@ export function repairEnvironmentOf(
     return requireSpaceForRepair(dirsOf(config), bytes);
   };
   const backupEnd = async () => (await import("./base-sources.ts")).backupEndOf(config);
+  const snapshotEnd = async () => {
+    const { findOwnSnapshot } = await import("../datadir/stop-snapshot-file.ts");
+    return (await findOwnSnapshot(dirsOf(config)))?.position.appliedIndex ?? 0;
+  };
 
   return {
     walExtent: () => walExtentOf({ disk: nodeDisk, dir: walDir, clock: systemClock }),
@@ -35,6 +39,7 @@ export function repairEnvironmentOf(
     runId,
     killedRepairs: () => new KilledRepairs(storesDirOf(config.dataDir)).obstacle(),
     requireSpace,
+    snapshotEnd,
     backupEnd: config.backupTo === "" ? undefined : backupEnd,
   };
 }

@@ -69,6 +69,11 @@ describe("the snapshot at a stop", () => {
   it("leaves the space for a repair", async () => {
     const limits = { freeBytes: async () => 15 * mebibyte };
     await assertKeepsGuard(await stoppedMember(10 * mebibyte), limits, /of free disk space/);
+
+    // A member stops for a repair only if it could delete keys afterwards.
+    const member = await stoppedMember();
+    member.backend.sizes = () => ({ totalBytes: 0, inUseBytes: 0, deletionBytes: 10 * mebibyte });
+    await assertKeepsGuard(member, limits, /of free disk space/);
   });
 
   it("takes no more of a tmpfs than the memory limit leaves", { skip: !hasTmpfs && "no tmpfs" }, async () => {

@@ -24,6 +24,7 @@ import { fileSystemOf } from "../runtime/disk/file-system.ts";
 import { anonymousBytes } from "../runtime/memory/anonymous-memory.ts";
 import { systemMemory } from "../runtime/memory/system-memory.ts";
 import { systemClock } from "../runtime/system-clock.ts";
+import { bytesForRepair } from "../server/corruption/prospects.ts";
 import { CooperativeScheduler } from "../state/cooperative-scheduler.ts";
 import { type DatabaseSnapshot, SnapshotFactory } from "../state/snapshot/database-snapshot.ts";
 import { type Backend, storedAlarm } from "../storage/backend/backend.ts";
@@ -150,7 +151,7 @@ async function writeSnapshot(
   }).open({ isCancelled: () => signal.aborted, onAborted() {} });
 
   try {
-    await requireSpace(storesDir, spaceNeeded(snapshot, backend.sizes().inUseBytes), limits);
+    await requireSpace(storesDir, spaceNeeded(snapshot, bytesForRepair(backend)), limits);
 
     const { storeId } = await readBinding({ stores: storesDir, log: walDir });
     const header = stopSnapshotHeader(member.memberId, { storeId, position: snapshot.position });

@@ -1,6 +1,7 @@
 import type { Config } from "../../config/config.ts";
 import { memoryBudget } from "../../config/memory-budget.ts";
 import { KilledRepairs } from "../../datadir/killed-repairs.ts";
+import { dirsOf } from "../../datadir/layout.ts";
 import {
   type LockedDataDir,
   lockStopped,
@@ -16,6 +17,7 @@ import { surveyWalIn, type Uploads, type WithSources } from "../../recovery/rebu
 import { ClusterMemberError, singleSources } from "../../recovery/rebuild/rebuild-member.ts";
 import { recreatedLeaseTtlSeconds } from "../../recovery/rebuild/rebuild-store.ts";
 import { rejectCache, withRepairSite } from "../../recovery/rebuild/repair-site.ts";
+import { findIntactSnapshot, snapshotSources } from "../../recovery/rebuild/snapshot-base.ts";
 import type { RepairReport } from "../../recovery/report.ts";
 import { disableJit } from "../../runtime/memory/jit.ts";
 import { PressureCollector, processMemory } from "../../runtime/memory/memory-pressure.ts";
@@ -69,7 +71,8 @@ async function repairMember(
     requireOwnWal(locked);
     const isDryRun = flags.bool("dry-run");
     const report = await repairForOperator({
-      sourcesOf: hasOnlyDirs ? withoutSettings : (hasPeers) => sourcesOf(config, hasPeers),
+      sourcesOf: (hasPeers) => (hasOnlyDirs ? withoutSettings : sourcesOf)(config, hasPeers),
+      findSnapshot: () => findIntactSnapshot(dirsOf(config)),
       uploads: await uploadsIn(config),
       withSite: (work) => withRepairSite(locked, work),
       surveyWal: () => surveyWalIn({ dataDir: config.dataDir, walDir }),
@@ -100,9 +103,9 @@ async function repairMember(
 }
 
 /** Without the member's settings, neither the backup nor the peers are known. */
-async function withoutSettings(hasPeers: boolean): Promise<WithSources> {
+async function withoutSettings(config: Config, hasPeers: boolean): Promise<WithSources> {
   if (hasPeers) throw new ClusterMemberError();
-  return (_wal, use) => use(singleSources([]));
+  return async (_wal, use) => use(singleSources([], await snapshotSources(dirsOf(config))));
 }
 
 async function sourcesOf(config: Config, hasPeers: boolean): Promise<WithSources> {

@@ -2,7 +2,7 @@
 
 import { guardTitle } from "../../datadir/etcd-guard-file.ts";
 import { isStopSnapshot, stopSnapshotHeaderBytes } from "../../datadir/stop-snapshot-header.ts";
-import type { Disk, DiskFile } from "../../lib/disk.ts";
+import type { Disk } from "../../lib/disk.ts";
 import { systemErrorOf } from "../../lib/system-error.ts";
 import type { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
 
@@ -34,13 +34,11 @@ export async function inspectSnapshot(
   if (!hasHeader && !verifiesHash) return { disk, checksums: undefined };
 
   // Loading `node:crypto` would be a fifth of the cost of a small file's status.
-  const { verifyHash } = await import("./hash-trailer.ts");
+  const { verifyHash } = await import("../../storage/bbolt/hash-trailer.ts");
   if (!hasHeader) return { disk, checksums: await verifyHash(disk, path) };
 
-  const afterHeader: Disk = {
-    ...disk,
-    open: async (name, mode) => withoutHead(await disk.open(name, mode), stopSnapshotHeaderBytes),
-  };
+  const { withoutHeader } = await import("../../datadir/stop-snapshot-file.ts");
+  const afterHeader = withoutHeader(disk);
   const checksums = await verifyHash(afterHeader, path).catch((error: unknown) => {
     if (systemErrorOf(error) !== undefined) throw error;
     throw new Error(`${path} is the snapshot of a stopped member, but it is corrupt or incomplete`, {
@@ -79,16 +77,4 @@ function rejectNonSnapshot(path: string, head: Buffer): void {
         "Save snapshots with `etcdctl snapshot save`. If you still have the complete data directory, start etclite on it",
     );
   }
-}
-
-function withoutHead(file: DiskFile, bytes: number): DiskFile {
-  return {
-    size: async () => Math.max(0, (await file.size()) - bytes),
-    read: (into, position) => file.read(into, position + bytes),
-    write: (data, position) => file.write(data, position + bytes),
-    writeDurably: (data, position) => file.writeDurably(data, position + bytes),
-    truncate: (size) => file.truncate(size + bytes),
-    sync: () => file.sync(),
-    close: () => file.close(),
-  };
 }

@@ -24,7 +24,7 @@ import {
 import { backupWith, type MemberFiles, peerOf, StoppedMember, sourceOf } from "../testing/stopped-member.ts";
 import { UnfitBaseError } from "./base-source.ts";
 import type { WithSources } from "./perform.ts";
-import { clusterSources } from "./rebuild-member.ts";
+import { clusterSources, singleSources } from "./rebuild-member.ts";
 
 const offline = new Error("no response");
 const operator = { onWarning() {} };
@@ -48,6 +48,18 @@ describe("the base of a single member", () => {
   it("is continued with the WAL, without its rejected entries", async () => {
     const wal = [...trimmed(2, 4), ...uncommitted(puts(5, 6))];
     assert.equal(await outcomeOf({ wal, rejected: [3, 5] }, backupWith(logTo(2))), "k2 k4 k6, bumped");
+  });
+
+  it("is a local one, unless the backup may have entries that the WAL lacks", async () => {
+    const sourcesWith =
+      (backup: Parameters<typeof sourceOf>[1], isWalComplete: boolean): WithSources =>
+      (_, use) =>
+        use(singleSources([sourceOf("the backup", backup)], [sourceOf("a file", logTo(2))], isWalComplete));
+
+    const files = { wal: trimmed(2, 4) };
+    assert.equal(await outcomeOf(files, sourcesWith(offline, true)), "k2 k3 k4, bumped");
+    assert.equal(await outcomeOf(files, sourcesWith(logTo(5), false)), "k2 k3 k4 k5, bumped");
+    assert.equal(await outcomeOf(files, sourcesWith(offline, false)), "blocked");
   });
 
   it("needs no bump if the old database confirms the end of the WAL", async () => {

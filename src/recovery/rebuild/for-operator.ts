@@ -1,4 +1,6 @@
+import type { OwnSnapshot } from "../../datadir/stop-snapshot-file.ts";
 import { afterBase, baseInCluster, nextCopy, type Tried } from "../decide-copy.ts";
+import type { RebaseFailure, RepairFailure } from "../facts.ts";
 import type { RepairReport } from "../report.ts";
 import type { RebaseStep, RepairStep } from "../steps.ts";
 import { surveyOnce } from "../survey-once.ts";
@@ -7,6 +9,8 @@ import { type Rebuilder, tryRebase, tryRepair, type WithSources } from "./perfor
 export interface OperatorOptions extends Omit<Rebuilder, "operator"> {
   /** @throws if the member cannot get a base with these settings. */
   readonly sourcesOf: (hasPeers: boolean) => Promise<WithSources>;
+  /** Resolves with the member's own snapshot from a clean stop, if it has an intact one. */
+  readonly findSnapshot?: () => Promise<OwnSnapshot | undefined>;
   readonly onWarning: (text: string) => void;
 }
 
@@ -29,6 +33,9 @@ export async function repairForOperator(given: OperatorOptions): Promise<RepairR
       ? baseInCluster()
       : nextCopy(tried, { lossMax: "keys", hasBackup, isListedAlone: true });
 
+    const mayLoseData = !hasPeers && repair?.kind !== "blocked";
+    if (tried.rebase !== undefined && mayLoseData) await considerSnapshot(repair!, tried.rebase, options);
+
     // A restore is a command of its own, which the error of a repair without a result advises.
     if (step === undefined || step.action === "restore over") throw (repair as { error?: Error }).error;
 
@@ -36,6 +43,32 @@ export async function repairForOperator(given: OperatorOptions): Promise<RepairR
     if ("report" in outcome) return outcome.report;
     tried = { ...tried, ...outcome };
   }
+}
+
+/**
+ * A snapshot that has not served as a base may still have what the repair is about to give up.
+ * @throws Error with the restore command if that snapshot is the better copy.
+ */
+async function considerSnapshot(
+  repair: RepairFailure,
+  rebase: RebaseFailure,
+  options: OperatorOptions,
+): Promise<void> {
+  const snapshot = await options.findSnapshot?.();
+  if (snapshot === undefined) return;
+
+  const { appliedIndex, revision } = snapshot.position;
+  const ownIndex = "result" in repair ? repair.result.index : 0;
+  const keepsEveryKey = repair.kind === "loses last writes";
+  if (keepsEveryKey && appliedIndex <= ownIndex) return;
+
+  const finding = `${snapshot.path} is an intact snapshot of revision ${revision}, which the repair cannot use (${rebase.reason})`;
+  if (appliedIndex < ownIndex) return options.onWarning(`${finding}. It may have the keys that are lost`);
+
+  throw new Error(
+    `${repair.reason}. ${finding}. Restore it with \`etclite utl snapshot restore ${snapshot.path} --data-dir NEW-DIRECTORY\` ` +
+      "and the member's flags, and start on that directory. To repair without it, move it out of the data directory",
+  );
 }
 
 async function perform(step: RepairStep | RebaseStep, options: OperatorOptions): Promise<Outcome> {

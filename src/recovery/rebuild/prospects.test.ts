@@ -34,6 +34,7 @@ const withoutObstacles = { requireSpace: async () => {}, killedRepairs: async ()
 const environmentWith = (changes: Partial<RepairEnvironment>) =>
   ({ ...trimmedWal, ...withoutObstacles, mayLose: false, ...changes }) as RepairEnvironment;
 
+const snapshotUpTo = (index: number) => ({ snapshotEnd: async () => index });
 const backupUpTo = (index: number) => ({ backupEnd: async () => index });
 const silentBackup = { backupEnd: () => Promise.reject(new Error("timed out")) };
 
@@ -88,6 +89,11 @@ describe("a single member whose WAL has its last 10 entries, up to revision 50",
     });
     assert.equal(await obstacleOf(environmentWith(withWal(walFiles)), 2), undefined);
     assert.equal(await obstacleAfterCheck(environmentWith(withWal(walFiles)), 2), undefined);
+  });
+
+  it("counts on the snapshot of a stop that the WAL continues, without a query of the backup", async () => {
+    assert.equal(await obstacleOf(environmentWith({ ...snapshotUpTo(100), ...silentBackup }), 2), undefined);
+    assert.match((await obstacleOf(environmentWith(snapshotUpTo(99)), 2))!, hopeless);
   });
 
   it("counts on a backup that the WAL does not continue only if it may lose writes", async () => {

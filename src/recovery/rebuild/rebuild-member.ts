@@ -81,7 +81,7 @@ export interface RepairSite {
    * Puts the new database in the place of the old one, and returns where that is. After a crash, the member
    * has one or the other.
    */
-  install(change: Pick<Rebuilt, "bump" | "replacement"> & RepairRecord): Promise<string>;
+  install(change: Pick<Rebuilt, "report" | "bump" | "replacement"> & RepairRecord): Promise<string>;
 }
 
 export interface Rebuilt extends Candidate {
@@ -225,7 +225,7 @@ export async function install(
   const lostNothing = lossOf(report) === "nothing" && report.historyBefore === undefined;
 
   await rebuilt.prepareWal?.();
-  const quarantine = await site.install({ bump, replacement, isAutomatic, lostNothing });
+  const quarantine = await site.install({ report, bump, replacement, isAutomatic, lostNothing });
   await rebuilt.continueWal?.();
   return { ...report, quarantine };
 }
@@ -376,9 +376,19 @@ export function clusterSources(peers: readonly BaseSource[], backup: readonly Ba
   return [...peers, emptyBase, ...backup];
 }
 
-/** Returns the sources for a single member, in order of preference. The backup may reach beyond its WAL. */
-export function singleSources(backup: readonly BaseSource[]): BaseSource[] {
-  return [...backup, { ...emptyBase, isLastResort: true }];
+/**
+ * Returns the sources for a single member, in order of preference. The backup may reach beyond its WAL.
+ * @param local The sources that need no download, and that only the WAL continues.
+ * @param isWalComplete Whether nothing shows that the backup has an entry which the WAL lacks.
+ */
+export function singleSources(
+  backup: readonly BaseSource[],
+  local: readonly BaseSource[] = [],
+  isWalComplete = false,
+): BaseSource[] {
+  const asLastResort = (source: BaseSource): BaseSource => ({ ...source, isLastResort: true });
+  if (isWalComplete) return [...local, ...backup, asLastResort(emptyBase)];
+  return [...backup, ...[...local, emptyBase].map(asLastResort)];
 }
 
 /**

@@ -3,12 +3,15 @@
 import { join } from "node:path";
 import { databaseBytes, withSpaceFor } from "../../datadir/copy-space.ts";
 import { syncFiles } from "../../datadir/create-backend.ts";
+import { databaseIn } from "../../datadir/etcd-guard-file.ts";
 import { commitRepair, finishRepair } from "../../datadir/finish-repair.ts";
 import { recordBump } from "../../datadir/history-state.ts";
 import type { Inventory } from "../../datadir/inventory.ts";
 import { names } from "../../datadir/layout.ts";
 import type { LockedDataDir } from "../../datadir/offline/open-stopped.ts";
 import { recordRepair } from "../../datadir/repair-records.ts";
+import { restoreGuard } from "../../datadir/restore-guard.ts";
+import { findOwnSnapshot, moveSnapshot, type OwnSnapshot } from "../../datadir/stop-snapshot-file.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { rm } from "../../runtime/disk/claimed-files.ts";
 import { confirmRead } from "../../runtime/disk/confirm-read.ts";
@@ -23,6 +26,7 @@ import { Salvage } from "../../storage/backend/sqlite/check/salvage.ts";
 import { checkClosedStore } from "../../storage/backend/sqlite/check-closed-store.ts";
 import { openWal } from "../../storage/wal/open.ts";
 import { replaceWal } from "../../storage/wal/salvage.ts";
+import { listSegments } from "../../storage/wal/segment-list.ts";
 import { brokenSuffix, isReplacedSegment } from "../../storage/wal/segment-name.ts";
 import type { Staging } from "./base-source.ts";
 import type { RepairSite } from "./rebuild-member.ts";
@@ -62,21 +66,28 @@ export async function withRepairSite<T>(
     async updateOld(work) {
       signal?.throwIfAborted();
       const backend = await openBackend({ kind: "sqlite", dir: store });
+
+      // A member does not need that file. Its next start tries again, and reports a failure.
+      await restoreGuard(found.member, { storeId: found.storeId, position: backend.position }).catch(
+        () => {},
+      );
       return work(backend, (made) => recordBump(found.stores, made)).finally(() => backend.close());
     },
     stage: (build) => stage(found, dir, build, signal),
 
-    async install({ bump, replacement, isAutomatic, lostNothing }) {
+    async install({ report, bump, replacement, isAutomatic, lostNothing }) {
       if (bump !== undefined) await recordBump(found.stores, bump);
       // After a crash from here on, the next start completes the repair, and continues from the database if
       // the WAL is still the old one.
       await commitRepair(found, dir);
+      const snapshot = await supersededSnapshot(found, report.recoveredIndex).catch(() => undefined);
 
       // The old entries must not reach a new member or a backup: without the corruption journal, rejected
       // entries would succeed there.
       const oldSegments = replacement ? await replaceWal(files, replacement) : [];
       const quarantine = await finishRepair(found);
       await nodeDisk.makeDir(quarantine);
+      if (snapshot !== undefined) await moveSnapshot(snapshot, quarantine).catch(() => {});
 
       // On another file system, the segments stay where they are until the server removes them.
       const setAside = (path: string, name: string) =>
@@ -95,6 +106,23 @@ export async function withRepairSite<T>(
     },
   };
   return work(site).finally(() => remove(dir));
+}
+
+/**
+ * Returns the member's snapshot if it has been set aside, and belongs with the files that this repair
+ * replaces. One that has later entries, or is older than the WAL, may be someone's only backup.
+ */
+async function supersededSnapshot(
+  found: Inventory,
+  recoveredIndex: number,
+): Promise<OwnSnapshot | undefined> {
+  const snapshot = await findOwnSnapshot({ dataDir: found.dataDir, walDir: found.log });
+  if (snapshot === undefined || snapshot.path === databaseIn(found.member)) return undefined;
+
+  const { segments } = await listSegments(nodeDisk, found.log);
+  const { appliedIndex } = snapshot.position;
+  const isOlderThanWal = appliedIndex + 1 < (segments[0]?.firstIndex ?? 0);
+  return isOlderThanWal || appliedIndex > recoveredIndex ? undefined : snapshot;
 }
 
 /** @throws Error if the data directory is the cache of a shared log. */

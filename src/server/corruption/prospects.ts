@@ -30,6 +30,8 @@ export interface RepairEnvironment {
    * @throws if the target does not respond.
    */
   readonly backupEnd: (() => Promise<number>) | undefined;
+  /** Resolves with the last entry in the snapshot of an earlier stop, or with 0 if none has been kept. */
+  snapshotEnd?(): Promise<number>;
 }
 
 /**
@@ -71,6 +73,9 @@ export async function obstacleToRepair(
   const { mayLose } = environment;
   const outlook = lacksLatestValue(backend, extent) ? "none" : outlookOf(error, backend, extent, mayLose);
   if (extent.afterIndex === 0 || outlook === "good") return undefined;
+
+  const snapshotEnd = (await environment.snapshotEnd?.()) ?? 0;
+  if (snapshotEnd >= extent.afterIndex) return undefined;
 
   // There is only one attempt, and the rows may not suffice for it.
   const backupEnd = await environment.backupEnd?.().catch((cause: unknown) => {

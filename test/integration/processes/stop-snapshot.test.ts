@@ -4,6 +4,7 @@ import {
   copyFileSync,
   cpSync,
   existsSync,
+  globSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -232,7 +233,9 @@ describe("a start beside a snapshot", { skip: process.platform === "win32" && "n
     corruptText(databaseOf(member.dataDir), "ultramarine");
 
     await cluster.startMember(member);
-    await eventually("the snapshot is moved", () => member.log().includes("moved member/snap/db aside"));
+    await eventually("the snapshot is moved", () =>
+      member.log().includes("kept the snapshot of the last stop"),
+    );
     assert.equal(await keysIn(movedAside(member)[0]!), 1);
   });
 
@@ -313,14 +316,27 @@ describe("an offline command", { skip: process.platform === "win32" && "needs SI
     assert.equal(await keysIn(movedAside(member).find(existsSync)!), 1);
   });
 
-  it("moves the snapshot aside in a repair", options, async () => {
-    await using stopped = await stoppedMember();
-    const { member } = stopped;
-    corruptText(databaseOf(member.dataDir), "ultramarine");
+  it(
+    "keeps the snapshot with the old database in a repair, and only that of the last one",
+    options,
+    async () => {
+      await using stopped = await stoppedMember();
+      const { member } = stopped;
+      corruptText(databaseOf(member.dataDir), "ultramarine");
 
-    const repair = await etclite("utl", "repair", `--data-dir=${member.dataDir}`);
-    assert.equal(repair.status, 0, repair.stderr);
-    assert.match(await keysIn(dbOf(member)), /contains no data/);
-    assert.equal(await keysIn(movedAside(member)[0]!), 1);
-  });
+      for (let round = 0; round < 2; round++) {
+        const repair = await etclite("utl", "repair", `--data-dir=${member.dataDir}`, "-w=json");
+        assert.equal(repair.status, 0, repair.stderr);
+        assert.match(await keysIn(dbOf(member)), /contains no data/);
+
+        const kept = globSync(join(member.dataDir, "**", "lost-*", "db"));
+        assert.deepEqual(kept, [join(JSON.parse(repair.stdout).quarantine, "db")]);
+        assert.equal(await keysIn(kept[0]!), 1);
+        assert.deepEqual(movedAside(member), []);
+
+        await stopped.start();
+        await member.stop();
+      }
+    },
+  );
 });

@@ -12,10 +12,10 @@ import { exists } from "../../../runtime/files/exists.ts";
 import { rejectStreamPath } from "../../../runtime/files/stream-path.ts";
 import { spaceToRun } from "../../../storage/backend/space.ts";
 import type { BucketSource } from "../../../storage/bbolt/database-source.ts";
+import { hashBytes } from "../../../storage/bbolt/hash-trailer.ts";
 import { planDatabase } from "../../../storage/bbolt/plan-database.ts";
 import { writeDatabase } from "../../../storage/bbolt/write-database.ts";
 import { goFileError } from "../exit-codes.ts";
-import { hashBytes } from "../hash-trailer.ts";
 
 /**
  * Creates `path` atomically and durably, readable only by its owner, and returns its size in bytes. `verify`

@@ -19,8 +19,8 @@ export type ClosedStore = Pick<Backend, "position" | "history" | "encodedHistory
 const cacheBytes = 1024 * 1024;
 
 /**
- * Passes the store whose database is `file` to `use`. It stays closed even if the process is killed meanwhile.
- * The caller must hold the lock on its directory.
+ * Passes the store whose database is `file` to `use`. It stays closed even if the process is killed
+ * meanwhile. The caller must hold the lock on its directory.
  * @throws BackendCorruptError or BackendIoError, as the reads do; the error of `use`.
  */
 export async function readClosedStore<T>(file: string, use: (store: ClosedStore) => Promise<T>): Promise<T> {

@@ -6,15 +6,18 @@
 import { createHash } from "node:crypto";
 import type { Disk } from "../../lib/disk.ts";
 import { confirmRead } from "../../runtime/disk/confirm-read.ts";
-import { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
+import { BlockChecksums } from "./block-checksums.ts";
 
 export const hashBytes = 32;
 const sectorBytes = 512;
 const readBytes = 1024 * 1024;
 
+/** The hash is missing or does not match. The message is etcdutl's. */
+export class WrongHashError extends Error {}
+
 /**
  * Returns the checksums of the verified bytes, for `DatabaseFile.open`.
- * @throws Error with etcdutl's message if the hash is missing or does not match.
+ * @throws WrongHashError
  */
 export function verifyHash(disk: Disk, path: string): Promise<BlockChecksums> {
   return confirmRead(() => verifyOnce(disk, path), { dropCaches: () => disk.dropCache?.(path) });
@@ -26,7 +29,7 @@ async function verifyOnce(disk: Disk, path: string): Promise<BlockChecksums> {
   try {
     const size = await file.size();
     if (size % sectorBytes !== hashBytes) {
-      throw new Error("snapshot missing hash but --skip-hash-check=false");
+      throw new WrongHashError("snapshot missing hash but --skip-hash-check=false");
     }
     const hash = createHash("sha256");
     const buffer = new Uint8Array(readBytes);
@@ -42,7 +45,7 @@ async function verifyOnce(disk: Disk, path: string): Promise<BlockChecksums> {
     await file.read(expected, end);
     const found = hash.digest();
     if (!found.equals(expected)) {
-      throw new Error(`expected sha256 [${expected.join(" ")}], got [${found.join(" ")}]`);
+      throw new WrongHashError(`expected sha256 [${expected.join(" ")}], got [${found.join(" ")}]`);
     }
     return checksums;
   } finally {
