@@ -130,7 +130,7 @@ backup-to: ''
 # (etclite only)
 backup-key-file: ''
 
-# For lost or corrupt data: default keeps every reachable write, automatic also restores, manual needs an operator,
+# On data loss: default repairs and can drop a corrupt WAL tail, automatic also restores, manual needs an operator,
 # off acts as etcd. (etclite only)
 recovery: 'default'
 

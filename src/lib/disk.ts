@@ -24,6 +24,8 @@ export interface Disk {
    * Makes later reads of a file, from the offset `from` on, come from the disk. Absent if there is no cache.
    */
   dropCache?(path: string, from?: number): Promise<void>;
+  /** The space that this process may write in `dir`. Absent or undefined if it is unknown. */
+  freeBytes?(dir: string): Promise<number | undefined>;
 }
 
 /**

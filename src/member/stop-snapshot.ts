@@ -24,11 +24,10 @@ import { fileSystemOf } from "../runtime/disk/file-system.ts";
 import { anonymousBytes } from "../runtime/memory/anonymous-memory.ts";
 import { systemMemory } from "../runtime/memory/system-memory.ts";
 import { systemClock } from "../runtime/system-clock.ts";
-import { bytesForRepair } from "../server/corruption/prospects.ts";
 import { CooperativeScheduler } from "../state/cooperative-scheduler.ts";
 import { type DatabaseSnapshot, SnapshotFactory } from "../state/snapshot/database-snapshot.ts";
 import { type Backend, storedAlarm } from "../storage/backend/backend.ts";
-import { spaceToRun } from "../storage/backend/space.ts";
+import { bytesForRepair, spaceToRun } from "../storage/backend/space.ts";
 import { type ClosedStore, readClosedStore } from "../storage/backend/sqlite/read-closed-store.ts";
 import { StopDeadline } from "./stop-deadline.ts";
 

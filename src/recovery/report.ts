@@ -20,6 +20,8 @@ export interface RepairReport extends Losses {
    * corrupt tail of the WAL.
    */
   readonly droppedEntries?: number;
+  /** Set if only the first MiB of that tail has been saved, for lack of disk space. */
+  readonly isCopyPartial?: boolean;
   /** The revision of the old database. Undefined if it is unreadable. */
   readonly revisionBefore: Revision | undefined;
   readonly revision: Revision;

@@ -159,9 +159,11 @@ function textOf(report: RepairReport): string {
   return printableLines([...lines, outcomeOf(report)]);
 }
 
-function outcomeOf({ quarantine, droppedEntries, walLoss }: RepairReport): string {
+function outcomeOf({ quarantine, droppedEntries, walLoss, isCopyPartial }: RepairReport): string {
   if (quarantine === undefined) return "dry run: nothing was changed";
   if (droppedEntries === undefined) return `the old database is in ${quarantine}`;
+  if (isCopyPartial)
+    return `for lack of disk space, only the first MiB of the dropped bytes is in ${quarantine}`;
   return walLoss === undefined ? "the WAL is unchanged" : `the dropped bytes are in ${quarantine}`;
 }
 

@@ -17,7 +17,7 @@ export const backupOptions = {
   recovery: choice("recovery", ["default", "automatic", "manual", "off"], {
     default: "default",
     isExtension: true,
-    help: "For lost or corrupt data: default keeps every reachable write, automatic also restores, manual needs an operator, off acts as etcd.",
+    help: "On data loss: default repairs and can drop a corrupt WAL tail, automatic also restores, manual needs an operator, off acts as etcd.",
   }),
   backupDelayMs: duration("backup-delay", {
     default: 10_000,

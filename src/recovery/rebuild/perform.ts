@@ -399,6 +399,7 @@ export function announce<Failure extends RepairFailure | RebaseFailure>(
       ...fields,
       "wal-loss": walLoss,
       "kept-as": quarantine,
+      ...(result.isCopyPartial && { "kept-part": "only the first MiB, for lack of disk space" }),
     });
 
     const dropped = `${droppedEntries} readable ${droppedEntries === 1 ? "entry" : "entries"}`;

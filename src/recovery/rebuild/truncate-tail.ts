@@ -64,7 +64,8 @@ export function truncateTail(site: RepairSite, tail: WalTail): Promise<RepairRep
       ...report,
       recoveredRevision,
       revision: backend.position.revision,
-      quarantine: copy ?? files.dir,
+      quarantine: copy?.path ?? files.dir,
+      ...(copy?.isComplete === false && { isCopyPartial: true }),
     };
   });
 }

@@ -33,6 +33,7 @@ import { type Disk, type DiskFile, errnoCodeOf, type OpenMode } from "../../lib/
 import { withPath } from "../../lib/system-error.ts";
 import { claimed } from "./claimed-files.ts";
 import { claimOf, type DirClaim } from "./dir-claim.ts";
+import { diskSpace } from "./disk-space.ts";
 import { syncData } from "./drive-cache.ts";
 import { type FileSystem, fileSystemOf } from "./file-system.ts";
 import { fenceOnNfs } from "./nfs-fence.ts";
@@ -269,6 +270,7 @@ export const nodeDisk: Disk = {
     await promisified<void>((done) => rm(path, done as (error: NodeJS.ErrnoException | null) => void));
   }),
   syncDir,
+  freeBytes: async (dir) => (await diskSpace(dir))?.availableBytes,
   async dropCache(path, from) {
     const file = await openHandle(path, "r");
     await dropCachedPages(file, from).finally(() => file.close());

@@ -15,6 +15,7 @@ import type { ServerMetrics } from "../../state/metrics/server-metrics.ts";
 import { alarmChange } from "../../state/requests/alarm/alarm.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
+import { bytesForRepair } from "../../storage/backend/space.ts";
 import type { PeerQueries } from "../peers.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
 import { compareWithPeer, compareWithPeers } from "./compare-with-peer.ts";
@@ -25,7 +26,7 @@ import { LearnerCheck } from "./learner-check.ts";
 import { decideLeaving, type LeaveDependencies, type Remedies, stepDown, type Verdict } from "./leave.ts";
 import { type CheckDependencies, fetchPeerHashes } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
-import { bytesForRepair, hasOwnBase, obstacleToRepair, type RepairEnvironment } from "./prospects.ts";
+import { hasOwnBase, obstacleToRepair, type RepairEnvironment } from "./prospects.ts";
 import { SkippedPeers } from "./skipped-peers.ts";
 
 export interface CorruptionSettings {

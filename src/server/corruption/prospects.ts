@@ -6,6 +6,7 @@
 import { messageOf } from "../../lib/caught.ts";
 import type { Backend } from "../../storage/backend/backend.ts";
 import type { VersionId } from "../../storage/backend/errors.ts";
+import { bytesForRepair } from "../../storage/backend/space.ts";
 
 export interface WalExtent {
   /** The entry before the first one. */
@@ -44,15 +45,6 @@ export async function hasOwnBase(environment: RepairEnvironment): Promise<boolea
 
   const backupEnd = (await environment.backupEnd?.()) ?? 0;
   return backupEnd >= afterIndex;
-}
-
-/**
- * The space for a copy, and for deleting its keys. The old files stay, and without the latter, the member
- * would accept no more writes after its repair.
- */
-export function bytesForRepair(backend: Pick<Backend, "sizes">): number {
-  const { inUseBytes, deletionBytes = 0 } = backend.sizes();
-  return inUseBytes + deletionBytes;
 }
 
 /** The error of a read or a check. */

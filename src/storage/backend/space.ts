@@ -4,7 +4,7 @@
  */
 
 import { isNoSpaceError } from "../../lib/disk.ts";
-import { headroomBytesMin } from "./backend.ts";
+import { type Backend, headroomBytesMin } from "./backend.ts";
 import { isStoreFull } from "./errors.ts";
 
 /** Space that a copy leaves for the WAL and SQLite's own files. */
@@ -15,6 +15,15 @@ export const spaceForCopy = (bytes: number): number => Math.ceil(bytes) + spareB
 
 /** The space to create it and then accept writes, if the data that it replaces stays on the disk. */
 export const spaceToRun = (bytes: number): number => spaceForCopy(bytes) + headroomBytesMin;
+
+/**
+ * The space for a copy, and for deleting its keys. The old files stay, and without the latter, the member
+ * would accept no more writes after its repair.
+ */
+export function bytesForRepair(backend: Pick<Backend, "sizes">): number {
+  const { inUseBytes, deletionBytes = 0 } = backend.sizes();
+  return inUseBytes + deletionBytes;
+}
 
 /** A copy that has not fitted is attempted again as soon as this many times the space is free. */
 export const retryFactor = 1.1;

@@ -18,7 +18,7 @@ import {
 } from "./format.ts";
 import { type RecordSink, readRecords } from "./records.ts";
 import { listSegments } from "./segment-list.ts";
-import { brokenSuffix, isReplacedSegment, type SegmentName } from "./segment-name.ts";
+import { brokenSuffix, isReplacedSegment, keepsOffsets, type SegmentName } from "./segment-name.ts";
 import { type FrameLocation, readFrame } from "./segment-reader.ts";
 import { type BadFrame, classifyTail, viewOf } from "./tail.ts";
 import { WalCorruptError, WalIoError, withIoContext } from "./wal.ts";
@@ -160,7 +160,7 @@ export async function scanEntries(
   const listPaths = async () => {
     const { detached, segments, broken } = await listSegments(files.disk, files.dir);
     const current = [...detached, ...segments].map(({ name }) => name);
-    return [...broken, ...current].map((name) => `${files.dir}/${name}`);
+    return [...broken.filter(keepsOffsets), ...current].map((name) => `${files.dir}/${name}`);
   };
   await scanConfirmed(files, listPaths, () => sink);
 }

@@ -30,6 +30,10 @@ export function parseSegmentName(name: string): SegmentName | undefined {
 /** Whether `name` is that of a segment of a replaced WAL, and not the copy of a torn tail. */
 export const isReplacedSegment = (name: string): boolean => name.endsWith(`.wal${brokenSuffix}`);
 
+/** Whether that copy starts where its segment did. A frame is valid only at the offset that it names. */
+export const keepsOffsets = (name: string): boolean =>
+  isReplacedSegment(name) || name.endsWith(brokenName("", 0));
+
 export function brokenName(segment: string, offset: number): string {
   return `${segment}.${offset.toString(16)}${brokenSuffix}`;
 }

@@ -2,8 +2,8 @@
 import type { HardState, LogPosition, SnapshotMetadata } from "../../codec/raftpb/entry.ts";
 import { randomU32 } from "../../runtime/random.ts";
 import { createSegment } from "./create-segment.ts";
-import { type DroppedBytes, saveTail } from "./repair.ts";
 import { allSegments, type FrameEnd, type WalFiles } from "./salvage.ts";
+import { type DroppedBytes, lengthOf, restOf, savedBytesMin, saveTail } from "./save-tail.ts";
 import { brokenName, type SegmentName, segmentName } from "./segment-name.ts";
 import { withIoContext } from "./wal.ts";
 
@@ -16,6 +16,14 @@ export interface Truncation {
   /** The records that continue the log, in order. */
   readonly snapshots: readonly SnapshotMetadata[];
   readonly hardState: HardState;
+  /** The free disk space that a copy of all dropped bytes must leave. Default: none. */
+  readonly keptBytes?: number;
+}
+
+export interface TailCopy {
+  readonly path: string;
+  /** False if it has only the first MiB, for lack of disk space. */
+  readonly isComplete: boolean;
 }
 
 /**
@@ -23,12 +31,12 @@ export interface Truncation {
  * segment records where the previous one ends. So one rename both drops the tail and adds the new records,
  * and no crash leaves a WAL that merely looks shorter.
  *
- * Resolves with the path of a copy of the first dropped bytes, or with undefined if none was saved.
+ * Resolves with a copy of the dropped bytes, or with undefined if none was saved.
  * @throws WalIoError
  */
-export async function truncateWal(files: WalFiles, truncation: Truncation): Promise<string | undefined> {
+export async function truncateWal(files: WalFiles, truncation: Truncation): Promise<TailCopy | undefined> {
   const { disk, dir } = files;
-  const { frame, position, metadata, snapshots, hardState } = truncation;
+  const { frame, position, metadata, snapshots, hardState, keptBytes = 0 } = truncation;
   const pathOf = ({ name }: SegmentName) => `${dir}/${name}`;
 
   const segments = await allSegments(disk, dir);
@@ -40,11 +48,11 @@ export async function truncateWal(files: WalFiles, truncation: Truncation): Prom
   const sequence = lastKept ? lastKept.sequence + 1 : segments.at(-1)!.sequence + 2;
   const next = segmentName(sequence, position.index + 1);
 
-  const dropped: DroppedBytes[] = later.map((segment) => ({ path: pathOf(segment), from: 0 }));
+  const dropped = later.map((segment) => ({ path: pathOf(segment), from: 0 }));
   if (frame) dropped.unshift({ path: frame.path, from: frame.end });
 
   const copyName = brokenName((lastKept ?? next).name, frame?.end ?? 0);
-  const copy = await saveTail(files, copyName, dropped).catch(() => undefined);
+  const copy = await saveDropped(files, copyName, dropped, keptBytes).catch(() => undefined);
 
   if (lastKept) await makeWayFor(files, pathOf(next), later.map(pathOf));
 
@@ -64,6 +72,38 @@ export async function truncateWal(files: WalFiles, truncation: Truncation): Prom
 
   if (frame) await removeAfter(files, frame);
   return copy;
+}
+
+/** Resolves with undefined if there are only zeros. */
+async function saveDropped(
+  files: WalFiles,
+  name: string,
+  dropped: readonly Omit<DroppedBytes, "to">[],
+  keptBytes: number,
+): Promise<TailCopy | undefined> {
+  const { disk, dir } = files;
+  const parts: DroppedBytes[] = [];
+  for (const { path, from } of dropped) parts.push(await restOf(disk, path, from));
+
+  const bytes = lengthOf(parts);
+  if (bytes === 0) return undefined;
+
+  const save = async (bytesMax: number) => ({
+    path: await saveTail(files, name, parts, bytesMax),
+    isComplete: bytesMax >= bytes,
+  });
+  if (bytes <= savedBytesMin) return save(bytes);
+
+  const saveAll = async () => {
+    // The truncation frees as much as the copy takes. Before that, the new segment must fit beside both.
+    const freeBytes = (await disk.freeBytes?.(dir)) ?? Number.POSITIVE_INFINITY;
+    const fits = freeBytes >= Math.max(keptBytes, bytes + savedBytesMin);
+    return fits ? save(bytes) : undefined;
+  };
+
+  // The free space does not show every quota.
+  const complete = await saveAll().catch(() => undefined);
+  return complete ?? save(savedBytesMin);
 }
 
 /** The first of the `later` segments may be all that shows the loss, so it stays until `path` replaces it. */

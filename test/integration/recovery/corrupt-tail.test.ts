@@ -128,6 +128,18 @@ describe("a corrupt tail", () => {
     assert.match(printed[1]!, /has repaired its database/);
   });
 
+  it("is saved completely, also if it is large", slow, async () => {
+    const site = await withCorruptTail(async (etcd) => {
+      for (const key of ["f", "g", "h"]) await etcd.client.kv.put(key, key.repeat(1_000_000));
+      await putAll(etcd, ["last"]);
+    });
+    await assertContinues(site, ["a", "b"]);
+
+    const walDir = dirname(segmentsOf(site.dataDir)[0]!);
+    const copy = readdirSync(walDir).find((name) => name.endsWith(".broken"));
+    assert.ok(readFileSync(join(walDir, copy!)).includes("value of last."));
+  });
+
   it("is set aside, and leaves a WAL from which a later repair loses nothing", slow, async () => {
     const site = await withCorruptTail();
     await run(site, (etcd) => putAll(etcd, ["f"]));

@@ -6,8 +6,9 @@
 import { decodeLogMetadata } from "../../../codec/log-metadata.ts";
 import { emptyConfState } from "../../../codec/raftpb/entry.ts";
 import { jumpRevisions, noMember, type RaftIndex, type Revision, termAfterJump } from "../../../lib/ids.ts";
+import { bytesForRepair, spaceToRun } from "../../../storage/backend/space.ts";
 import type { WalFiles } from "../../../storage/wal/salvage.ts";
-import { truncateWal } from "../../../storage/wal/truncate.ts";
+import { type TailCopy, truncateWal } from "../../../storage/wal/truncate.ts";
 import { type BumpOptions, bumpTo, indexAfterBump, isFarAbove, revisionBound } from "../revision-bump.ts";
 import { type ReplayOptions, replayAll } from "./replay.ts";
 import type { LoggedBump, WalTail } from "./wal-tail.ts";
@@ -18,7 +19,7 @@ export interface TailBump {
   /** The last revision before the bump. */
   readonly revision: Revision;
   /** @see truncateWal */
-  readonly copy: string | undefined;
+  readonly copy: TailCopy | undefined;
 }
 
 /**
@@ -34,7 +35,8 @@ export async function bumpAfter(tail: WalTail, files: WalFiles, options: ApplyOp
   const snapshots = bumps.map(({ index, term }) => ({ index, term, confState }));
   const { index, term } = snapshots.at(-1)!;
   const hardState = { term, vote: noMember, commit: index };
-  const copy = await truncateWal(files, { frame, position, metadata, snapshots, hardState });
+  const keptBytes = spaceToRun(bytesForRepair(options.backend));
+  const copy = await truncateWal(files, { frame, position, metadata, snapshots, hardState, keptBytes });
 
   const revision = await applyBumps(options, [...tail.bumps, ...bumps.slice(0, 1)]);
   await applyBumps(options, bumps.slice(1));

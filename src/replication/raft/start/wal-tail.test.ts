@@ -14,8 +14,8 @@ import { confStateKey, confStateToJson, metaBucket } from "../../../state/member
 import { requestKinds } from "../../../state/requests/all-kinds.ts";
 import { trustKinds } from "../../../state/requests/auth/trust.ts";
 import { frameHeaderBytes } from "../../../storage/wal/format.ts";
-import { savedBytesMax } from "../../../storage/wal/repair.ts";
 import { ignoringSink, type SalvageSink, scanWal, type WalFiles } from "../../../storage/wal/salvage.ts";
+import { savedBytesMin } from "../../../storage/wal/save-tail.ts";
 import { segmentName } from "../../../storage/wal/segment-name.ts";
 import {
   entry,
@@ -229,7 +229,7 @@ describe("readWalTail", () => {
 
     // Their data fits exactly.
     const count = 64;
-    const content = { type: EntryType.normal, data: new Uint8Array(savedBytesMax / count) };
+    const content = { type: EntryType.normal, data: new Uint8Array(savedBytesMin / count) };
     const overheadBytes = request(requestKinds.put.field, content.data).data.length - content.data.length;
     for (let added = 0; added < count; added++)
       await wal.add(request(requestKinds.put.field, content.data.subarray(overheadBytes)));
@@ -267,7 +267,7 @@ describe("readWalTail", () => {
 });
 
 describe("truncateWal", () => {
-  async function truncate(wal: Wal, database: StoredState): Promise<RaftIndex> {
+  async function truncate(wal: Wal, database: StoredState, keptBytes = 0): Promise<RaftIndex> {
     const { last, frame, position } = (await wal.tailAfter(database))!;
     const index = indexAfterBump(last.index) as RaftIndex;
     const snapshots = [{ index, term: 5 as Term, confState: alone }];
@@ -277,6 +277,7 @@ describe("truncateWal", () => {
       metadata,
       snapshots,
       hardState: hardState(5, 0n, index),
+      keptBytes,
     });
     return index;
   }
@@ -353,6 +354,52 @@ describe("truncateWal", () => {
       wal.files().map((name) => name.replace(/.*\.wal/, "")),
       ["", ".0.broken"],
     );
+  });
+
+  describe("with a large tail in several segments", () => {
+    const mebibyte = 1024 * 1024;
+
+    /** Returns the durable copy, and the bytes that it should have. */
+    async function copyOf(freeBytes: number, keptBytes: number, quotaBytes = Number.POSITIVE_INFINITY) {
+      const large = request(requestKinds.put.field, new Uint8Array(700_000).fill(1));
+      const wal = await Wal.with(8, { 3: large, 5: large, 6: large, 8: large });
+      wal.corrupt(2);
+
+      const { frame } = (await wal.tailAfter(databaseAt(1)))!;
+      const rests = wal.segments.map((path) =>
+        wal.disk.contentOf(path).subarray(path === frame!.path ? frame!.end : 0),
+      );
+      const dropped = Buffer.concat(rests.map((rest) => rest.subarray(0, rest.findLastIndex(Boolean) + 1)));
+      assert.ok(rests.length > 2 && dropped.length > 2 * mebibyte);
+
+      Object.assign(wal.disk, { freeBytes: async () => freeBytes });
+      wal.disk.hook = ({ kind, path }) => {
+        const exceedsQuota =
+          kind === "write" && path.endsWith(".broken") && wal.disk.contentOf(path).length >= quotaBytes;
+        return exceedsQuota ? { code: "ENOSPC" } : undefined;
+      };
+      await truncate(wal, databaseAt(1), keptBytes);
+
+      const disk = wal.disk.afterPowerLoss(new Prng(1));
+      const copy = disk.contentOf(disk.paths().find((path) => path.endsWith(".broken"))!);
+      return { copy, dropped };
+    }
+
+    it("saves all of it if that leaves the space for a recovery", async () => {
+      const { copy, dropped } = await copyOf(10 * mebibyte, 10 * mebibyte);
+      assert.ok(dropped.equals(copy));
+    });
+
+    for (const [obstacle, ...limits] of [
+      ["a recovery needs the space", 10 * mebibyte, 11 * mebibyte],
+      ["the new segment might not fit", 3 * mebibyte, 0],
+      ["a quota ends the copy", 10 * mebibyte, 0, 2 * mebibyte],
+    ] as const) {
+      it(`saves its first MiB if ${obstacle}`, async () => {
+        const { copy, dropped } = await copyOf(...limits);
+        assert.ok(dropped.subarray(0, mebibyte).equals(copy));
+      });
+    }
   });
 
   it("leaves the last free space to the new segment, if the copy does not fit", async () => {

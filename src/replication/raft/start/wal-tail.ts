@@ -22,13 +22,13 @@ import { storedConfState } from "../../../state/membership/conf-state-row.ts";
 import { kindOf } from "../../../state/requests/all-kinds.ts";
 import { isAuthChange } from "../../../state/requests/auth/auth-kinds.ts";
 import { authDisable } from "../../../state/requests/auth/disable.ts";
-import { savedBytesMax } from "../../../storage/wal/repair.ts";
 import {
   type FrameEnd,
   type SalvageSink,
   scanSegments,
   type WalFiles,
 } from "../../../storage/wal/salvage.ts";
+import { savedBytesMin } from "../../../storage/wal/save-tail.ts";
 import { listSegments, segmentsFrom } from "../../../storage/wal/segment-list.ts";
 import type { WalCorruptError } from "../../../storage/wal/wal.ts";
 import { indexAfterBump } from "../revision-bump.ts";
@@ -211,7 +211,7 @@ class TailReader implements SalvageSink {
 
     // A start creates an empty database for a missing one, which an operator may still supply.
     const mayLackDatabase = this.#applied.index === 0;
-    if (mayLackDatabase && this.#dropped.bytesAfter(this.#frame) > savedBytesMax) return undefined;
+    if (mayLackDatabase && this.#dropped.bytesAfter(this.#frame) > savedBytesMin) return undefined;
 
     // The start reads those entries again, and a second copy could exceed its memory limit.
     const corrupt = this.#corruptTailOf(localId);
