@@ -1,17 +1,19 @@
 /** Tests the `RepairSite` of a real data directory. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { globSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { after, describe, it } from "node:test";
+import { databaseIn, occupantOf } from "../../datadir/etcd-guard-file.ts";
 import { readHistoryState } from "../../datadir/history-state.ts";
 import { memberDirOf, names, storesDirOf } from "../../datadir/layout.ts";
 import { listRepairs } from "../../datadir/repair-records.ts";
-import { bindWal } from "../../datadir/wal-binding.ts";
+import { stopSnapshotHeader } from "../../datadir/stop-snapshot-header.ts";
+import { bindWal, readBinding } from "../../datadir/wal-binding.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { openCorruptionJournal } from "../../storage/backend/sqlite/check/corruption-journal.ts";
 import { openLocally } from "../../storage/backend/testing/local-client.ts";
-import { brokenSuffix } from "../../storage/wal/segment-name.ts";
+import { brokenSuffix, segmentName } from "../../storage/wal/segment-name.ts";
 import { committed, databaseOf, keysOf, logTo, walOf } from "../testing/member-log.ts";
 import type { Staging } from "./base-source.ts";
 import { surveyWalIn, tryRepair, withSiteIn } from "./perform.ts";
@@ -41,6 +43,46 @@ function repair(dirs: Parameters<typeof withSiteIn>[0], signal?: AbortSignal) {
   return tryRepair({ action: "repair", lossMax: "nothing", isListedAlone: true }, rebuilder);
 }
 
+/** Binds the WAL, and writes the header of the member's own snapshot. */
+async function writeSnapshot(
+  { dirs, stores, log }: Awaited<ReturnType<typeof newDataDir>>,
+  position: object,
+) {
+  await bindWal({ stores, log });
+  const { storeId } = await readBinding({ stores, log });
+  writeFileSync(databaseIn(memberDirOf(dirs.dataDir)), stopSnapshotHeader("1", { storeId, position }));
+}
+
+describe("the snapshot of the last stop", () => {
+  it("joins the old files of a repair only if it is within the WAL", async () => {
+    const joinsAt = async (appliedIndex: number) => {
+      const data = await newDataDir();
+      renameSync(data.segment, join(data.log, segmentName(0, 3).name));
+      await writeSnapshot(data, { appliedIndex, appliedTerm: 1, revision: 1 });
+
+      const quarantine = await withSiteIn(data.dirs)(async (site) => {
+        await site.stage(async ({ createPath }) => mkdirSync((await createPath()).dir));
+        return site.install({ report: { recoveredIndex: 4 }, isAutomatic: true, lostNothing: true });
+      });
+      const [kept] = globSync(join(data.dirs.dataDir, "**", "lost-*", "db"));
+      return kept!.startsWith(quarantine);
+    };
+
+    for (const index of [1, 2, 4, 5]) assert.equal(await joinsAt(index), index === 2 || index === 4);
+  });
+
+  it("is deleted before a repair changes the intact database that it was taken from", async () => {
+    const data = await newDataDir();
+    const database = await openLocally(data.store);
+    await database.close();
+    await writeSnapshot(data, database.position);
+
+    await withSiteIn(data.dirs)((site) => site.updateOld(async () => {}));
+    assert.equal(await occupantOf(memberDirOf(data.dirs.dataDir)), "guard");
+    assert.deepEqual(globSync(join(data.dirs.dataDir, "**", "lost-*")), []);
+  });
+});
+
 describe("the repair of a data directory", () => {
   it("leaves out the entries that the journal has as rejected, also from the WAL, and records its bump", async () => {
     const { dirs, stores, store } = await newDataDir();
@@ -65,7 +107,7 @@ describe("the repair of a data directory", () => {
 
       await withSiteIn(dirs)(async (site) => {
         await site.stage(async ({ createPath }) => mkdirSync((await createPath()).dir));
-        await site.install({ isAutomatic: true, lostNothing });
+        await site.install({ report: { recoveredIndex: 4 }, isAutomatic: true, lostNothing });
       });
       assert.equal((await surveyWalIn(dirs))!.end.index, 4);
       assert.equal((await readHistoryState(stores)).kind, "in sync");
