@@ -10,11 +10,13 @@ import {
   committed,
   corruptAt,
   databaseOf,
+  entryOf,
   keysOf,
   logTo,
   peerId,
   put,
 } from "../testing/member-log.ts";
+import { putOf } from "../testing/request-log.ts";
 import { type MemberFiles, StoppedMember } from "../testing/stopped-member.ts";
 
 const tail = { index: 3, mayBeInBackup: false, changesAccess: false };
@@ -44,6 +46,23 @@ describe("a corrupt tail", () => {
     const report = await member.repair(truncation);
     assert.equal(await member.outcomeOf(report), "k2 k3, bumped");
     assert.deepEqual([member.copies, member.bumps.length, report.droppedEntries], [0, 1, 1]);
+  });
+
+  it("is reported as partly saved if the disk lacks the space for a recovery", async () => {
+    const mebibyte = 1024 * 1024;
+    const large = entryOf(6, putOf("k6", "v".repeat(2 * mebibyte)));
+    const isPartialWith = async (inUseBytes: number) => {
+      const member = await memberWith({ wal: [...corruptAt(logTo(5), 4), ...committed([large])] });
+      member.files.disk.freeBytes = async () => 20 * mebibyte;
+      member.database!.sizes = () => ({ totalBytes: inUseBytes, inUseBytes });
+
+      const { droppedEntries, isCopyPartial = false } = await member.repair(truncation);
+      assert.equal(droppedEntries, 2);
+      return isCopyPartial;
+    };
+
+    assert.equal(await isPartialWith(10 * mebibyte), false);
+    assert.equal(await isPartialWith(20 * mebibyte), true);
   });
 
   it("stays if it shows that the member has had a peer", async () => {
