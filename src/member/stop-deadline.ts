@@ -3,7 +3,7 @@
 import type { Clock, Timer } from "../lib/clock.ts";
 import { formatGoDuration } from "../lib/go-duration.ts";
 
-/** The rate of a shorter time says more about the JIT and one slow sync than about the device. */
+/** Over a shorter time, the JIT and one slow sync would dominate the rate. */
 const sampleMsMin = 500;
 /** How much the rate may still rise. */
 const speedUpMax = 1.25;

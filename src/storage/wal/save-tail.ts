@@ -5,7 +5,7 @@ import { listSegments } from "./segment-list.ts";
 import { isReplacedSegment } from "./segment-name.ts";
 import { viewOf } from "./tail.ts";
 
-/** So much of a tail is saved whatever space that leaves. It is enough for diagnosis. */
+/** The part of a tail that is saved even on a nearly full disk. It is enough for diagnosis. */
 export const savedBytesMin = 1024 * 1024;
 /** A member that loses its power often may never trim its WAL, which would remove the copies too. */
 const savedTailsMax = 16;
