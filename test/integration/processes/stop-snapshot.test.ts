@@ -118,6 +118,15 @@ describe("a copy of member/snap/db", { skip: process.platform === "win32" && "ne
     assert.equal(await keysIn(dbOf(last)), 1);
   });
 
+  it("is written after the last write to the database, which closes that", options, async () => {
+    await using stopped = await stoppedMember();
+    const { member } = stopped;
+    const writtenAt = (path: string) => statSync(path, { bigint: true }).mtimeNs;
+
+    assert.equal(await keysIn(dbOf(member)), 1);
+    assert.ok(writtenAt(databaseOf(member.dataDir)) <= writtenAt(dbOf(member)));
+  });
+
   it("is not attempted after a fatal error, with which the log must end", options, async () => {
     await using cluster = await Cluster.start({ dir: newDir(), size: 1 });
     const member = cluster.members[0]!;
