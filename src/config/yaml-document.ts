@@ -16,9 +16,11 @@ import {
   type Node,
   type Pair,
   parseAllDocuments,
+  visit,
   type YAMLError,
 } from "yaml";
 import { hasMoreTokensThan, linkAliases, withLineFeeds } from "../lib/yaml/linear-parsing.ts";
+import { hasMultilineKey, multilineKeyProblem, withUnusedAnchor } from "../lib/yaml/swallowed-text.ts";
 
 export interface Position {
   /** Line and column are 1-based. */
@@ -34,6 +36,8 @@ export interface YamlScalar {
   readonly plain: boolean;
   /** The explicit tag in its full form, such as "tag:yaml.org,2002:int". */
   readonly tag: string | undefined;
+  /** Set for an unquoted scalar with an anchor that no alias uses. */
+  readonly hasUnusedAnchor?: boolean;
 }
 
 interface YamlList {
@@ -95,7 +99,12 @@ export function parseYaml(text: string): YamlDocument {
   if (restAt) warnings.push({ at: restAt, message: "only the first document in the file is used" });
   if (!document?.contents) return { root: undefined, warnings };
 
-  const reader = new TreeReader(position, (alias) => alias.resolve(document), warnings);
+  const reader = new TreeReader(
+    position,
+    (alias) => alias.resolve(document),
+    warnings,
+    withUnusedAnchor(document),
+  );
   return { root: reader.node(document.contents), warnings };
 }
 
@@ -123,7 +132,16 @@ export function parseFirstDocument(original: string): FirstDocument {
   if (error) throw new YamlError({ at: position(error.pos[0]), message: describeError(error) });
 
   const [document, second] = documents;
-  if (document) unlessTooDeep(() => linkAliases(document));
+  if (document) {
+    unlessTooDeep(() => linkAliases(document));
+    visit(document, {
+      Pair(_, pair): void {
+        if (!hasMultilineKey(pair, text)) return;
+        throw new YamlError({ at: position((pair.key as Node).range![0]), message: multilineKeyProblem });
+      },
+    });
+  }
+
   const rest = second ? text.slice(second.range[0]) : "";
   return { document, rest, restAt: second && position(second.range[0]), position };
 }
@@ -216,6 +234,7 @@ class TreeReader {
   readonly #position: (offset: number) => Position;
   readonly #resolve: (alias: AliasNode) => Node | undefined;
   readonly #warnings: YamlProblem[];
+  readonly #withUnusedAnchor: ReadonlySet<Node>;
   #count = 0;
   #depth = 0;
 
@@ -223,10 +242,12 @@ class TreeReader {
     position: (offset: number) => Position,
     resolve: (alias: AliasNode) => Node | undefined,
     warnings: YamlProblem[],
+    anchored: ReadonlySet<Node>,
   ) {
     this.#position = position;
     this.#resolve = resolve;
     this.#warnings = warnings;
+    this.#withUnusedAnchor = anchored;
   }
 
   node(node: Node): YamlNode {
@@ -251,7 +272,8 @@ class TreeReader {
     }
     if (!isScalar(node)) throw new YamlError({ at, message: "expected a scalar, a list or a map" });
     const plain = node.type === "PLAIN" || node.type === undefined;
-    return { kind: "scalar", at, text: String(node.value ?? ""), plain, tag: node.tag };
+    const hasUnusedAnchor = this.#withUnusedAnchor.has(node);
+    return { kind: "scalar", at, text: String(node.value ?? ""), plain, tag: node.tag, hasUnusedAnchor };
   }
 
   #at(node: Node): Position {

@@ -45,6 +45,7 @@ import { finishValue } from "./schema.ts";
 import { hasReference, UnsetVariable } from "./variables.ts";
 import { type Position, parseYaml, YamlError, type YamlNode, type YamlPair } from "./yaml-document.ts";
 import { canonical, fields, sections } from "./yaml-keys.ts";
+import { anchorProblem, hasForeignTag, hasStrayAnchor, tagProblem } from "./yaml-punctuation.ts";
 import { scalarValue } from "./yaml-scalar.ts";
 
 export interface FromFile {
@@ -260,6 +261,8 @@ class SettingsReader {
 
     this.#given.push(flag);
     this.#locations[field] = `${this.#location(value.at)}: ${key}`;
+    if (!this.#checkPunctuation(field, key, value)) return;
+
     // A null value keeps the default, as does an empty string for types where it has no meaning.
     if (isNull(value) || (emptyIsDefault(kind) && isEmptyText(value))) return;
 
@@ -285,6 +288,23 @@ class SettingsReader {
       if (mayIgnore) this.#ignore(value.at, invalidValueMessage(`"${key}"`, why), { own });
       else this.addError(value.at, `${key}: ${why}${hintFor(field, value)}`);
     }
+  }
+
+  /** Returns whether the value is used. A mistake stops a new member, and is a problem for any other. */
+  #checkPunctuation(field: FieldName, key: string, value: YamlNode): boolean {
+    if (hasForeignTag(field, value)) {
+      const own = unappliedValue(field, undefined);
+      if (own) this.#ignore(value.at, invalidValueMessage(`"${key}"`, tagProblem), { isMistake: true, own });
+      else this.addError(value.at, `${key}: ${tagProblem}`);
+      return false;
+    }
+
+    // The rest may well be the whole value, with which a member has been running.
+    if (hasStrayAnchor(field, value)) {
+      const own = isNull(value) ? { field } : undefined;
+      this.#ignore(value.at, `${key}: ${anchorProblem}`, { isMistake: true, own });
+    }
+    return true;
   }
 
   /** Returns undefined if the setting has no usable value. */

@@ -6,6 +6,14 @@ import { encodeUtf8, tryDecodeUtf8 } from "./utf8.ts";
 export const fromBase64 = (text: string | undefined): string => (text ? atob(text) : "");
 export const toBase64 = (binary: string): string => btoa(binary);
 
+export function tryFromBase64(text: string): string | undefined {
+  try {
+    return fromBase64(text);
+  } catch {
+    return undefined;
+  }
+}
+
 /** ASCII is its own binary string, and needs no copy. */
 export const fromText = (text: string): string =>
   /[\u0080-\uffff]/.test(text) ? toBinaryKey(encodeUtf8(text)) : text;

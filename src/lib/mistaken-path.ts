@@ -22,6 +22,20 @@ const references: readonly RegExp[] = [
   /\{\{/,
 ];
 
+/** The same as a whole text, and the references of Rails, Concourse, build tools and stores of secrets. */
+const placeholders: readonly RegExp[] = [
+  /^\$(?:env:)?[A-Za-z_]\w*$/,
+  /^\$\(.+\)$/s,
+  /^%(?:[A-Za-z_]\w*%|[Hilm])$/,
+  /^\{[{%].*[%}]\}$/s,
+  /^<%.*%>$/s,
+  /^\(\(.+\)\)$|^#\{.+\}#?$|^@[A-Z_][A-Z0-9_]*@$|^__[A-Z][A-Z0-9_]*__$/,
+  /^ENC[[(].+[\])]$|^<(?:path|secret):.+>$|^(?:op|ref\+\w+):\/\/|^vault:.+#/,
+];
+
+/** Whether all of `text` is a reference that another program was expected to replace. */
+export const isPlaceholder = (text: string): boolean => placeholders.some((pattern) => pattern.test(text));
+
 const unexpanded = "it has a variable that nothing has expanded: write its value";
 
 /**

@@ -2,6 +2,7 @@
 // The other entry points add 300 kB of tables to every start on Node.
 
 import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
+import { describeBinaryFile } from "./file-signatures.ts";
 import { UnusableFileError } from "./unusable-file-error.ts";
 
 const mebibyte = 1024 * 1024;
@@ -33,14 +34,19 @@ export const encodingOf = (bytes: Uint8Array): "utf-8" | "utf-16le" | "utf-16be"
  */
 export function decodeText(bytes: Uint8Array, name: string): string {
   const encoding = encodingOf(bytes);
-  const notText = (before: string): Error =>
-    new UnusableFileError(name, `line ${lineCount(before)} is not UTF-8 text: save the file as UTF-8`);
+  const notText = (before: string, doubt = ""): Error => {
+    const problem = `line ${lineCount(before)} is not UTF-8 text: save the file as UTF-8${doubt}`;
+    return new UnusableFileError(name, describeBinaryFile(bytes) ?? problem);
+  };
 
   let text: string;
   try {
     text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {
-    throw notText(new TextDecoder(encoding).decode(bytes).split("\uFFFD", 1)[0]!);
+    // With `stream`, half a character at the end is no character.
+    const lenient = new TextDecoder(encoding).decode(bytes, { stream: true });
+    const doubt = lenient.includes("\uFFFD") ? "" : ", unless it is truncated: it ends within a character";
+    throw notText(lenient.split("\uFFFD", 1)[0]!, doubt);
   }
 
   if (text.includes("\0")) throw notText(text.split("\0", 1)[0]!);
@@ -52,6 +58,13 @@ export function secretIn(text: string): string {
   let end = text.length;
   while (text[end - 1] === "\n" || text[end - 1] === "\r") end--;
   return text.slice(0, end);
+}
+
+/** Says what a password has that its owner cannot see, and would not type. */
+export function invisibleIn(password: string): string | undefined {
+  if (/[\r\n]/.test(password)) return "has a second line";
+  if (/^[\s\p{Cf}]|[\s\p{Cf}]$/u.test(password)) return "starts or ends with white space";
+  return /[^\P{Cc}\t]/u.test(password) ? "has a control character" : undefined;
 }
 
 /** Quotes a name up to its first colon. After a missing space or quote, the rest can be values. */

@@ -47,6 +47,9 @@ interface Loss {
  * undefined or a method holds no data, and may be omitted.
  */
 function findLoss(given: unknown, name: string | number): Loss | undefined {
+  // A Buffer is a typed array too. Its `toJSON` would hide that.
+  if (ArrayBuffer.isView(given)) return { value: given, path: "" };
+
   const value = hasToJson(given) ? given.toJSON(String(name)) : given;
   const isInvalidDate = value === null && tagOf(given) === "Date";
   if (isInvalidDate || isReplaced(value, typeof name === "number")) return { value: given, path: "" };

@@ -3,6 +3,7 @@
 import { guardTitle } from "../../datadir/etcd-guard-file.ts";
 import { isStopSnapshot, stopSnapshotHeaderBytes } from "../../datadir/stop-snapshot-header.ts";
 import type { Disk } from "../../lib/disk.ts";
+import { compressionOf, isEncrypted, isTarArchive } from "../../lib/file-signatures.ts";
 import { systemErrorOf } from "../../lib/system-error.ts";
 import type { BlockChecksums } from "../../storage/bbolt/block-checksums.ts";
 
@@ -48,25 +49,13 @@ export async function inspectSnapshot(
   return { disk: afterHeader, checksums };
 }
 
-/** The first bytes of each format, in hex. */
-const compressions = {
-  gzip: "1f8b08",
-  zip: "504b0304",
-  zstd: "28b52ffd",
-  xz: "fd377a585a00",
-  bzip2: "425a68",
-  lz4: "04224d18",
-};
-
 function rejectNonSnapshot(path: string, head: Buffer): void {
-  const start = head.toString("hex", 0, 6);
-  const [compression] = Object.entries(compressions).find(([, magic]) => start.startsWith(magic)) ?? [];
+  const compression = compressionOf(head);
   if (compression) throw new Error(`${path} is compressed with ${compression}: decompress it first`);
 
-  if (head.toString("latin1", 257, 262) === "ustar")
-    throw new Error(`${path} is a tar archive: extract the snapshot from it first`);
+  if (isTarArchive(head)) throw new Error(`${path} is a tar archive: extract the snapshot from it first`);
 
-  if (head.toString("latin1").startsWith("age-encryption.org/")) {
+  if (isEncrypted(head)) {
     throw new Error(
       `${path} is encrypted: decrypt it with \`age --decrypt\`, or use \`etclite utl restore --key-file\``,
     );

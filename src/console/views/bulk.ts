@@ -154,8 +154,12 @@ export async function importKeys(onChange: () => void): Promise<void> {
 
   checkFileSize(file.name, file.size, fileBytesMax.keys);
   const text = decodeText(new Uint8Array(await file.arrayBuffer()), file.name);
-  const { keys, ...accounts } = parseJson({ name: file.name, text }, text);
-  const skipped = Object.entries(accounts).flatMap(([section, names]) => (names.size > 0 ? section : []));
+  const { keys, roles, users, warnings } = parseJson({ name: file.name, text }, text);
+  for (const warning of warnings) notifyUntilClosed(warning);
+
+  const skipped = Object.entries({ roles, users }).flatMap(([section, names]) =>
+    names.size > 0 ? section : [],
+  );
   if (skipped.length > 0) {
     notifyUntilClosed(
       `The console skips the ${skipped.join(" and ")} of ${file.name}. Use etclite ctl import.`,

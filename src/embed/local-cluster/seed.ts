@@ -26,9 +26,10 @@ export async function readSeed(seed: unknown): Promise<Seed> {
   const paths = [seed].flat();
   const isPaths = paths.length > 0 && paths.every((path) => typeof path === "string");
   try {
-    const { keys, roles, users } = isPaths
+    const { keys, roles, users, warnings } = isPaths
       ? await readFiles(paths, process.env)
       : readObject("seed", seed, process.env);
+    for (const warning of warnings) process.emitWarning(`etclite: ${printableMessage(warning)}`);
     return { batches: seedBatches(keys), roles, users };
   } catch (error) {
     throw new ConfigError(printableMessage(messageOf(error)));

@@ -26,10 +26,18 @@ const unquotingCodes: readonly YAMLError["code"][] = [
   "TAB_AS_INDENT",
 ];
 
-const describeError = ({ code, message }: YAMLError): string =>
-  unquotingCodes.includes(code)
+export const templateProblem = `expected YAML, found a template's placeholder: render the template, or ${quoteIt}`;
+
+/** `line` is that of the error. */
+function describeError({ code, message }: YAMLError, line: string): string {
+  if (code === "TAG_RESOLVE_FAILED")
+    return `a word that starts with "!" is a tag, which is not supported: ${quoteIt}`;
+  if (/^[^"'#]*(?:\{[{%]|<%)/.test(line)) return templateProblem;
+
+  return unquotingCodes.includes(code)
     ? `expected YAML or JSON: ${message}; ${quoteIt}`
     : `invalid YAML: check the indentation, and ${quoteIt}`;
+}
 
 /** @throws Error that starts with `NAME:LINE:COLUMN` if the text is malformed, or a map repeats a key. */
 export function parseOneDocument(text: string, name: string, options: OneDocumentOptions): OneDocument {
@@ -58,7 +66,11 @@ function parse(text: string, name: string, options: OneDocumentOptions): OneDocu
   // A value that starts with "!" would lose its first word as an unknown tag.
   const error = document.errors[0] ?? document.warnings.find(({ code }) => code === "TAG_RESOLVE_FAILED");
   if (error?.code === "MULTIPLE_DOCS") throw invalidAt(error.pos[0], "expected one YAML document");
-  if (error) throw invalidAt(error.pos[0], describeError(error));
+  if (error) {
+    const { line } = lineCounter.linePos(error.pos[0]);
+    const { lineStarts } = lineCounter;
+    throw invalidAt(error.pos[0], describeError(error, text.slice(lineStarts[line - 1], lineStarts[line])));
+  }
 
   const repeatedLength = linkAliases(document);
   visit(document, {

@@ -2,7 +2,7 @@
 
 import { type Config, ConfigError } from "../../config/config.ts";
 import { UnusableFileError } from "../../lib/unusable-file-error.ts";
-import { secretIn } from "../../lib/user-files.ts";
+import { invisibleIn, secretIn } from "../../lib/user-files.ts";
 import { describeAccessError } from "../../runtime/files/access-error.ts";
 import { readText } from "../../runtime/files/read-user-file.ts";
 import { passwordBytesMax } from "../../server/auth/password-queue.ts";
@@ -45,10 +45,4 @@ export async function readRootPassword({
     throw invalid(`the password in ${file} is longer than ${passwordBytesMax} bytes`);
   }
   return { password };
-}
-
-function invisibleIn(password: string): string | undefined {
-  if (/[\r\n]/.test(password)) return "has a second line";
-  if (/^[\s\p{Cf}]|[\s\p{Cf}]$/u.test(password)) return "starts or ends with white space";
-  return /[^\P{Cc}\t]/u.test(password) ? "has a control character" : undefined;
 }

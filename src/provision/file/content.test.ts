@@ -64,7 +64,7 @@ describe("a value in a map of keys", () => {
     for (let round = 0; round < 300; round++) {
       const value = [any(0), any(0)];
       const json = JSON.stringify({ keys: { k: value } }, undefined, round % 3);
-      for (const file of [json, `# YAML\n${json}`]) {
+      for (const file of [json, `---\n${json}`]) {
         assert.equal(textOf((await read(file)).keys[0]!.value), JSON.stringify(value), file);
       }
     }
@@ -116,7 +116,8 @@ describe("a file", () => {
   it("never has the values quoted that a missing quote has made part of a name", async () => {
     for (const [text, problem] of [
       ['users":{"u":{"password":"hunter2","roles": []', /unknown section "users\\":\.\.\."/],
-      ["- {key: a, value:hunter2}", /unknown field "value:\.\.\."/],
+      ["- {key: a, value:hunter2}", /:1:12: expected a colon, a space and a value [^2]*$/],
+      ["- {key: a, value:hunter2: b}", /unknown field "value:\.\.\."/],
     ] as const) {
       await assert.rejects(read(text), problem);
     }

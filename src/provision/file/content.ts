@@ -1,7 +1,7 @@
 import { quotedName } from "../../lib/user-files.ts";
 import { rootName } from "../../state/auth/caller.ts";
 import { JsonNode } from "./json-node.ts";
-import { type FileKey, keysOfDump, keysOfList } from "./key-list.ts";
+import { type KeyList, keysOfDump, keysOfList } from "./key-list.ts";
 import {
   bytesOfText,
   describeKind,
@@ -32,10 +32,7 @@ export interface Accounts {
   readonly users: ReadonlyMap<string, User>;
 }
 
-export interface Content extends Accounts {
-  /** In the order of the file. */
-  readonly keys: readonly FileKey[];
-}
+export interface Content extends Accounts, KeyList {}
 
 /** Turns a password as it was written into the real one. */
 export type PasswordReader = (node: FileNode) => string;
@@ -51,6 +48,8 @@ const expected =
  */
 export function parseJson(source: Source, json: string, readPassword?: PasswordReader): Content {
   const root = new JsonNode(source, json);
+  if (root.at === json.length) throw new FileError(root, `the file is empty: ${expected}`);
+
   try {
     return contentOf(root, readPassword);
   } finally {
@@ -62,7 +61,7 @@ export function parseJson(source: Source, json: string, readPassword?: PasswordR
 /** @throws FileError */
 export function contentOf(root: FileNode, readPassword: PasswordReader = (node) => node.text()): Content {
   const noAccounts = { roles: new Map(), users: new Map() };
-  if (root.kind === "list") return { keys: keysOfList(root.items()), ...noAccounts };
+  if (root.kind === "list") return { ...keysOfList(root.items()), ...noAccounts };
 
   const members = root.kind === "map" ? root.members() : new Map<string, FileNode>();
   if (members.size === 0) {
@@ -71,22 +70,22 @@ export function contentOf(root: FileNode, readPassword: PasswordReader = (node) 
 
   const hasSection = sections.some((section) => members.has(section));
   const dumped = hasSection ? undefined : keysOfDump(members);
-  if (dumped !== undefined) return { keys: dumped, ...noAccounts };
+  if (dumped !== undefined) return { ...dumped, ...noAccounts };
 
   const unknown = unknownMember(members, sections);
   if (unknown) throw new FileError(unknown[1], `unknown section ${quotedName(unknown[0])}: ${expected}`);
 
   return {
-    keys: keysIn(members.get("keys")),
+    ...keysIn(members.get("keys")),
     roles: named(members.get("roles"), "role", roleIn),
     users: named(members.get("users"), "user", (node) => userIn(node, readPassword)),
   };
 }
 
-function keysIn(section: FileNode | undefined): FileKey[] {
+function keysIn(section: FileNode | undefined): KeyList {
   if (section?.kind === "list") return keysOfList(section.items());
 
-  return Array.from(membersOf(section, "a map of keys to values, or a list"), ([name, node]) => {
+  const keys = Array.from(membersOf(section, "a map of keys to values, or a list"), ([name, node]) => {
     if (name === "") throw new FileError(node, "expected a key that is not empty");
     return {
       key: bytesOfText(name, node),
@@ -95,6 +94,7 @@ function keysIn(section: FileNode | undefined): FileKey[] {
       at: node.at,
     };
   });
+  return { keys, warnings: [] };
 }
 
 function named<T>(

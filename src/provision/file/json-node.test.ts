@@ -12,7 +12,7 @@ function accepts(read) {
 }
 
 describe("a map that is skipped", () => {
-  it("has the syntax of JSON.parse after any change of one character", () => {
+  it("has the syntax of JSON.parse after any change of one character, a trailing comma aside", () => {
     const valid = '[{ "key":"a", "version" :-1.5e3,\n"more":true}]';
     for (let at = 0; at < valid.length; at++) {
       // The content of a string is checked only when it is read.
@@ -25,7 +25,7 @@ describe("a map that is skipped", () => {
           const isAccepted = accepts(() => new JsonNode({ name: "file" }, json).checkIsWholeText());
           assert.equal(
             isAccepted,
-            accepts(() => JSON.parse(json)),
+            accepts(() => JSON.parse(json.replace(/(?<![[{]),\s*(?=[\]}])/, ""))),
             json,
           );
         }

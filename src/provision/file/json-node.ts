@@ -12,12 +12,11 @@ import {
   type Source,
 } from "./node.ts";
 
-export class JsonSyntaxError extends FileError {}
-
 const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 /** Without escapes or control characters. */
 const plainString = /"[ !#-[\]-\uffff]*"/y;
 const backslash = 0x5c;
+const template = "a template's placeholder: render the template first";
 
 const space = "[ \\n\\r\\t]*";
 const plainMember = `${space}${plainString.source}${space}:${space}(?:${plainString.source}|${literal.source})${space}`;
@@ -33,7 +32,7 @@ const kinds: Readonly<Record<string, FileNode["kind"]>> = {
   n: "null",
 };
 
-/** Its methods throw `JsonSyntaxError` when they reach a mistake. */
+/** Its methods throw `FileError` when they reach a mistake. A comma after the last element is none. */
 export class JsonNode implements FileNode {
   readonly source: Source;
   readonly at: number;
@@ -58,7 +57,7 @@ export class JsonNode implements FileNode {
   }
 
   *items(): Generator<JsonNode, void, undefined> {
-    for (let at = this.#first("]"); at !== undefined;) {
+    for (let at = this.#elementFrom(this.at + 1, "]"); at !== undefined;) {
       const item = this.#child(at);
       yield item;
       at = this.#next(item, "]");
@@ -67,9 +66,9 @@ export class JsonNode implements FileNode {
 
   members(): Map<string, JsonNode> {
     const members = new Map<string, JsonNode>();
-    for (let at = this.#first("}"); at !== undefined;) {
+    for (let at = this.#elementFrom(this.at + 1, "}"); at !== undefined;) {
       const name = this.#child(at);
-      if (name.kind !== "string") throw this.#invalid(name.at, "a name in double quotes");
+      if (name.kind !== "string") throw this.#invalidName(name);
 
       const text = name.text();
       if (members.has(text)) throw duplicateName(name);
@@ -87,16 +86,22 @@ export class JsonNode implements FileNode {
   /** Checks that the value is complete, and that nothing follows it. */
   checkIsWholeText(): void {
     const end = skipSpace(this.#json, this.#findEnd());
-    if (end < this.#json.length) throw this.#invalid(end, "the end of the file");
+    if (end === this.#json.length) return;
+
+    const isSecondDocument = this.#json[end] === "{" || this.#json[end] === "[";
+    const cause = isSecondDocument
+      ? ", but a second document starts here, as in JSON Lines or joined files"
+      : "";
+    throw this.#invalid(end, `the end of the file${cause}`);
   }
 
   #child(from: number): JsonNode {
     return new JsonNode(this.source, this.#json, from, this.#depth + 1);
   }
 
-  /** Returns the offset of the first element, or undefined if there is none. */
-  #first(closer: string): number | undefined {
-    const at = skipSpace(this.#json, this.at + 1);
+  /** Returns the offset of the element at or after `from`, or undefined if there is none. */
+  #elementFrom(from: number, closer: string): number | undefined {
+    const at = skipSpace(this.#json, from);
     if (this.#json[at] !== closer) return at;
 
     this.#end = at + 1;
@@ -106,7 +111,7 @@ export class JsonNode implements FileNode {
   /** Returns the offset of the element after `previous`, or undefined if there is none. */
   #next(previous: JsonNode, closer: string): number | undefined {
     const at = skipSpace(this.#json, previous.#findEnd());
-    if (this.#json[at] === ",") return at + 1;
+    if (this.#json[at] === ",") return this.#elementFrom(at + 1, closer);
     if (this.#json[at] !== closer) throw this.#invalid(at, `"," or "${closer}"`);
 
     this.#end = at + 1;
@@ -155,10 +160,26 @@ export class JsonNode implements FileNode {
     }
   }
 
-  #invalid(at: number, expected: string): Error {
-    const cause = at >= this.#json.length ? ", but the file ends here: it may be truncated" : "";
-    return new JsonSyntaxError({ source: this.source, at }, `invalid JSON: expected ${expected}${cause}`);
+  #invalidName({ at }: JsonNode): Error {
+    const isTemplate = at === this.at + 1 && (this.#json[at] === "{" || this.#json[at] === "%");
+    return this.#invalid(at, `a name in double quotes${isTemplate ? `, but found ${template}` : ""}`);
   }
+
+  #invalid(at: number, expected: string): Error {
+    const cause = describeFound(this.#json.slice(at, at + 2));
+    // Its author may have meant YAML's brackets.
+    const hint = /\.ya?ml$/i.test(this.source.name)
+      ? ". To have it read as YAML, start the file with ---"
+      : "";
+    return new FileError({ source: this.source, at }, `invalid JSON: expected ${expected}${cause}${hint}`);
+  }
+}
+
+/** `found` is the two characters at a mistake. They are not quoted, since they may start a password. */
+function describeFound(found: string): string {
+  if (found === "") return ", but the file ends here: it may be truncated";
+  if (/^(?:\/[/*]|#)/.test(found)) return ", but found a comment, which JSON does not have: remove it";
+  return /^(?:<%|\$\{)/.test(found) ? `, but found ${template}` : "";
 }
 
 /** Returns the offset after the string that opens at `at`, or undefined if it is not closed. */

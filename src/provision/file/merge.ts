@@ -17,7 +17,7 @@ export function merge(contents: readonly Content[]): Content {
     for (const [name, role] of content.roles) roles.set(name, mergeRole(name, roles.get(name) ?? role, role));
     for (const [name, user] of content.users) users.set(name, mergeUser(name, users.get(name) ?? user, user));
   }
-  return { keys: [...keys.values()], roles, users };
+  return { keys: [...keys.values()], roles, users, warnings: contents.flatMap(({ warnings }) => warnings) };
 }
 
 const conflict = (what: string, first: SourceLocation, second: SourceLocation): Error =>

@@ -1,6 +1,5 @@
 /** The permissions of a role, and the forms in which people write them. */
-import { displayKey, fromText, prefixEnd, textOf, toBase64 } from "../../lib/binary-text.ts";
-import { tryFromBase64 } from "./key-list.ts";
+import { displayKey, fromText, prefixEnd, textOf, toBase64, tryFromBase64 } from "../../lib/binary-text.ts";
 import { FileError, type FileNode, isScalar, unknownMember } from "./node.ts";
 
 /** In the order of etcd's `Permission.Type`. */

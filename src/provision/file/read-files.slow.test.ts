@@ -41,7 +41,10 @@ describe("a file of keys", () => {
       ],
       ['[\n{"key": "a", "value": ""},\n{"key": "b"}\n]', ':3:1: entry 2 needs a "key" and a "value"'],
       ['[\n{"key": "a", "value": ""},\n{"key": "a", "value": ""}\n]', ":3:9: entry 2 has a duplicate key"],
-      ['[\n{"key": "a", "value": ""}\n{"key": "b", "value": ""}\n]', ":3:1: expected YAML or JSON"],
+      [
+        '[\n{"key": "a", "value": ""}\n{"key": "b", "value": ""}\n]',
+        ':3:1: invalid JSON: expected "," or "]"',
+      ],
       [
         "- key: a\n  value: Yg==\n  encodng: base64\n",
         ':3:12: entry 1 has the unknown field "encodng", expected only key, value, encoding',
@@ -49,7 +52,7 @@ describe("a file of keys", () => {
       ['{"kvs": [\n{"key": "YQ==", "lease": 1, "ttl": 5}]}', ':2:36: entry 1 has the unknown field "ttl"'],
       ['{"kvs": [\n{"key": "?"}]}', ":2:9: entry 1 is not valid base64"],
       ["- key: a\n  value: b\n  value: c\n", ":3:3: duplicate key"],
-      ["- key: a\n  value: !b c\n", ":2:10: invalid YAML"],
+      ["- key: a\n  value: !b c\n", ':2:10: a word that starts with "!" is a tag'],
     ] as const) {
       await assert.rejects(read(content), ({ message }: Error) => {
         assert.equal(message.slice(0, path.length + problem.length), path + problem);

@@ -10,8 +10,8 @@ export interface JsonSurvey {
   readonly copiedLength: number;
 }
 
-/** An escape, or the base64 of an export or of a dump. */
-const encodedEntry = /\\|"base64"|"mod_revision"/;
+/** An escape, or the base64 of an export, of a dump or of Consul. */
+const encodedEntry = /\\|"base64"|"mod_revision"|"flags"/;
 const nestedEntry = /^\s*"[^"]*"\s*:\s*[[{]/;
 
 export function surveyJson(json: string): JsonSurvey {

@@ -5,6 +5,7 @@ import { hasMoreTokensThan } from "../../lib/yaml/linear-parsing.ts";
 import { parseOneDocument } from "../../lib/yaml/one-document.ts";
 import { checkDepth, collectionJson, duplicateName, FileError, type FileNode, type Source } from "./node.ts";
 import { yamlCharactersMax, yamlTokensMax } from "./yaml-limits.ts";
+import { checkPunctuation } from "./yaml-mistakes.ts";
 
 /** `tokensMax` can only lower the fixed limit. */
 export const fitsYaml = (text: string, tokensMax = yamlTokensMax): boolean =>
@@ -12,8 +13,10 @@ export const fitsYaml = (text: string, tokensMax = yamlTokensMax): boolean =>
 
 /** @throws Error that starts with `NAME:LINE:COLUMN`. */
 export function yamlRoot(name: string, text: string): FileNode {
-  const { document, repeatedLength } = parseOneDocument(text, name, { schema: "failsafe" });
+  const parsed = parseOneDocument(text, name, { schema: "failsafe" });
+  checkPunctuation(parsed, text);
 
+  const { document, repeatedLength } = parsed;
   const file = new YamlFile({ name, text }, document);
   file.grow(text.length + repeatedLength);
   return new YamlNode(file, document.contents, 0, 0);

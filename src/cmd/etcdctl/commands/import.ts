@@ -60,6 +60,7 @@ export async function importFiles(call: CtlCall): Promise<undefined> {
   const memory = await io.spareMemory();
   const reading = readFiles(args, io.env, io.readAll, memory);
   const content = await orExit(reading, ExitCode.invalidInput, printableMessage);
+  for (const warning of content.warnings) io.err(`Warning: ${printableMessage(warning)}\n`);
   checkPrefixes(content, prefixes);
 
   ignoreBrokenPipes();

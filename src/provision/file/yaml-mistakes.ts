@@ -1,0 +1,47 @@
+/** Rejects valid YAML that does not mean what its author has evidently written. */
+import { isMap, isNode, isScalar, type Node, type Pair, visit } from "yaml";
+import { type OneDocument, quoteIt, templateProblem } from "../../lib/yaml/one-document.ts";
+import {
+  hasMultilineKey,
+  multilineKeyProblem,
+  unusedAnchorProblem,
+  withUnusedAnchor,
+} from "../../lib/yaml/swallowed-text.ts";
+
+/** @throws Error that starts with `NAME:LINE:COLUMN`, and quotes no text. */
+export function checkPunctuation({ document, invalid }: OneDocument, text: string): void {
+  const [anchored] = withUnusedAnchor(document);
+  if (anchored) throw invalid(anchored, `${unusedAnchorProblem}: remove it, or put the value in quotes`);
+
+  visit(document, {
+    Pair(_, pair, ancestors): void {
+      const parent = ancestors.at(-1) as Node;
+      const problem = problemOf(pair, isMap(parent) && parent.flow === true, text);
+      if (problem) throw invalid(isNode(pair.key) ? pair.key : parent, problem);
+    },
+
+    // As in `limit: >5`.
+    Scalar(_, scalar): void {
+      const isBlock = scalar.type === "BLOCK_FOLDED" || scalar.type === "BLOCK_LITERAL";
+      if (isBlock && scalar.source === "") {
+        throw invalid(scalar, `">" and "|" start a block of text, but this one is empty: ${quoteIt}`);
+      }
+    },
+  });
+}
+
+function problemOf(pair: Pair, isInBraces: boolean, text: string): string | undefined {
+  const { key, value } = pair;
+
+  // `{{ name }}` is a map whose key is a map.
+  if (isInBraces && isMap(key)) return templateProblem;
+  if (hasMultilineKey(pair, text)) return multilineKeyProblem;
+
+  const plainKey = isScalar(key) && key.type === "PLAIN" ? key.source! : "";
+  if (isInBraces && /^\/[/*]\s|\s"[^"]*"$/.test(plainKey)) {
+    return 'this key has a comment or a missing comma: a comment starts with "#", and other text needs quotes';
+  }
+
+  if (value !== null) return undefined;
+  return `expected a colon, a space and a value after each key of a map: add them, or ${quoteIt}`;
+}
