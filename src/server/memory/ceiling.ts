@@ -7,6 +7,7 @@ import { type ByteLimit, currentBytes } from "../../lib/byte-limit.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { MiB } from "../../lib/scales.ts";
 import type { MemoryGauge } from "../../runtime/memory/memory-pressure.ts";
+import { RecentMinimum } from "./recent-minimum.ts";
 
 /** The margin above the ceiling holds a few of the largest values and their copies, whatever the limit. */
 const marginBytesMin = 10 * MiB;
@@ -36,6 +37,8 @@ const roomFractionMin = 1 / 8;
 /** The kernel charges a cgroup for its own memory too, and so kills a process before it has the whole. */
 const usableSystemFraction = 31 / 32;
 const releaseIntervalMsMin = 1_000;
+/** Memory counts as state only if no measurement of this long was lower. A read that stalls fails sooner. */
+const stateWindowMs = 5_000;
 
 export interface MemorySettings {
   readonly limitBytes: ByteLimit;
@@ -84,6 +87,7 @@ export class MemoryCeiling {
   #releasedMs = Number.NEGATIVE_INFINITY;
   /** The memory without heavy work, as of the last `measureState`, or any lower use since. */
   #stateBytes = 0;
+  readonly #lowestUse = new RecentMinimum(stateWindowMs);
 
   constructor(settings: MemorySettings, clock: CeilingClock, owner: MemoryOwner) {
     this.#settings = settings;
@@ -124,6 +128,7 @@ export class MemoryCeiling {
   measure(): number | undefined {
     const usedBytes = this.#settings.gauge?.usedBytes();
     this.#stateBytes = Math.min(this.#stateBytes, usedBytes ?? 0);
+    this.#lowestUse.add(usedBytes ?? 0, this.#clock.monotonicMs());
     return usedBytes;
   }
 
@@ -135,9 +140,9 @@ export class MemoryCeiling {
     const { gauge } = this.#settings;
     if (gauge === undefined) return;
 
-    const raisesCeiling = gauge.usedBytes() > this.limitBytes * (ceilingFraction - roomFractionMin);
+    const raisesCeiling = this.measure()! > this.limitBytes * (ceilingFraction - roomFractionMin);
     if (raisesCeiling && mayHaveGarbage) gauge.collect(this.limitBytes);
-    this.#stateBytes = gauge.liveBytes() - heldBytes;
+    this.#stateBytes = Math.min(gauge.liveBytes() - heldBytes, this.#lowestUse.value);
   }
 
   /** Whether memory is so plentiful that work of an estimated `bytes` in all need not take turns. */

@@ -113,12 +113,12 @@ function setUp({
       return call;
     },
     /** Like `read`, but it can start again. With `held.isPaused`, it waits as for the send budget. */
-    restartable(size: number) {
+    restartable(size: number, { isPaused = false } = {}) {
       const call = Object.assign(newCall("read"), { starts: 0 });
       const held = {
         bytes: 0,
         neededBytes: 0,
-        isPaused: false,
+        isPaused,
         isIdle: false,
         add: (bytes) => Object.assign(held, { bytes: held.bytes + bytes }),
       };
@@ -288,6 +288,24 @@ describe("a read that can start again", () => {
     assert.equal(read.state, "waiting");
     await test.pass(2000);
     assert.deepEqual([read.state, test.used.work], ["tooManyRequests", 0]);
+  });
+
+  it("is dropped while it is paused, as soon as another starts above the ceiling", async () => {
+    const test = setUp({ state: 114 });
+    const reads = Array.from({ length: 10 }, () => test.restartable(48, { isPaused: true }));
+    assert.ok(test.used.work <= 3, `${test.used.work} MiB`);
+
+    for (const read of reads) read.cancel();
+  });
+
+  it("does not start again above the ceiling", async () => {
+    const test = setUp({ state: 80 });
+    test.heavyWork.problem();
+    const read = test.restartable(48);
+    await test.pass(400);
+    test.used.state = 117;
+    await test.pass(3000);
+    assert.deepEqual([read.state, read.starts], ["waiting", 1]);
   });
 
   it("lets a job beside it complete first, if only one of them fits", async () => {
@@ -465,6 +483,17 @@ describe("a member whose state alone exceeds the ceiling", () => {
     test.used.state = 60;
     await test.pass(1100);
     assert.equal(test.heavyWork.problem(), undefined);
+  });
+
+  it("is not taken for one because its memory was full for a few seconds", async () => {
+    const test = setUp({ state: 100 });
+    const problems = [test.heavyWork.problem()];
+    test.allocate(16);
+    for (const ms of [2000, 2000, 7000]) {
+      await test.pass(ms);
+      problems.push(test.heavyWork.problem());
+    }
+    assert.deepEqual(problems.map(Boolean), [false, false, false, true]);
   });
 
   it("takes at most half of what its cgroup has left", async () => {

@@ -139,7 +139,7 @@ export class MemoryWaits {
     const isLate = this.#clock.monotonicMs() >= this.#deadlinesMs.get(sender)!;
     if (fail === undefined) return isLate || this.#isOverdue(growth, sinceMs, brieflyMs) ? resume : undefined;
     if (isLate) return this.#reject(fail, growth);
-    if (this.#dropPausedReads()) return undefined;
+    if (this.dropPausedReads()) return undefined;
     if (retreat !== undefined && this.#mustRetreat(growth, sinceMs)) return retreat;
 
     const mustFree = holdsMuch(growth) && this.#ceiling.isCritical;
@@ -177,7 +177,7 @@ export class MemoryWaits {
    * A read that waits for its turn in the send budget frees nothing before the read that has the turn is
    * complete. Returns whether any held memory.
    */
-  #dropPausedReads(): boolean {
+  dropPausedReads(): boolean {
     const paused = [...this.partialReads].filter(({ held }) => held.isPaused);
     for (const read of paused) {
       this.partialReads.delete(read);

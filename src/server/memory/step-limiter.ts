@@ -2,7 +2,7 @@
 
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { errors } from "../../codec/errors/table.ts";
-import type { DiskSteps, Pause } from "../../lib/steps.ts";
+import type { DiskSteps } from "../../lib/steps.ts";
 import { smallReadBytes } from "../../transport/admission/read-reservation.ts";
 import type { Sender } from "../sender.ts";
 import type { Growth, MemoryCeiling } from "./ceiling.ts";
@@ -15,6 +15,9 @@ const restartRoomFraction = 1 / 8;
 const restartFractionMax = 3 / 8;
 /** After that many, a read keeps its memory until it fits or fails. */
 const retreatsMax = 3;
+
+/** Any step may read the largest value, so a read that is known to be large asks before its first. */
+const firstStep: Growth = { bytes: 0, isSmall: false, ownBytes: 0, othersBytes: 0 };
 
 /** Returns undefined while the steps may continue at any use of memory. */
 export type GrowthOf = () => Growth | undefined;
@@ -67,12 +70,19 @@ export class StepLimiter {
       if (current === undefined || current.bytes > 0 || this.#admits(current)) break;
     }
     if (read === undefined) this.#waits.clearDeadline(sender);
-    else if (read.droppedBytes > 0) yield this.#waitForRestart(sender, read);
+    else if (read.droppedBytes > 0) yield* this.#waitForRestart(sender, read);
   }
 
-  /** The send budget may pause a read before it asks again. */
+  /**
+   * The send budget may pause a read before it has asked for the first time. Many can start in one iteration,
+   * and each may then hold the largest value.
+   */
   #track(read: RestartableSteps<unknown> | undefined): void {
-    if (read !== undefined && read.held.bytes > smallReadBytes) this.#waits.partialReads.add(read);
+    const { partialReads } = this.#waits;
+    if (read === undefined || read.held.bytes <= smallReadBytes || partialReads.has(read)) return;
+
+    if (this.#ceiling.blocksSmall) this.#waits.dropPausedReads();
+    partialReads.add(read);
   }
 
   #admits(growth: Growth): boolean {
@@ -105,16 +115,16 @@ export class StepLimiter {
     if (failure !== undefined) throw failure;
   }
 
-  /** What a read will need is unknown, so it starts again even if the room never comes. */
-  #waitForRestart(sender: Sender, read: RestartableSteps<unknown>): Pause {
+  /** What a read will need is unknown, so it starts again even if the room for that never comes. */
+  *#waitForRestart(sender: Sender, read: RestartableSteps<unknown>): DiskSteps<void> {
     const { droppedBytes, held } = read;
     const { limitBytes } = this.#ceiling;
     const bytes = Math.min(droppedBytes + limitBytes * restartRoomFraction, limitBytes * restartFractionMax);
-    const growth: Wait["growth"] = () => ({ bytes, isSmall: false, ownBytes: 0, othersBytes: 0 });
+    const growth: Wait["growth"] = () => ({ ...firstStep, bytes });
 
     read.uncharge();
     held.isIdle = true;
-    return new Promise((resolve) => {
+    yield new Promise<void>((resolve) => {
       // The send budget might never resume a read that is idle.
       const resume = (): void => {
         held.isIdle = false;
@@ -122,5 +132,7 @@ export class StepLimiter {
       };
       this.#waits.add({ sender, growth, resume, fail: undefined });
     });
+
+    while (!this.#ceiling.fits(firstStep)) yield* this.#pause(sender, () => firstStep, undefined);
   }
 }
