@@ -19,7 +19,7 @@ import {
   visit,
   type YAMLError,
 } from "yaml";
-import { hasMoreTokensThan, linkAliases, withLineFeeds } from "../lib/yaml/linear-parsing.ts";
+import { countTokens, linkAliases, withLineFeeds } from "../lib/yaml/linear-parsing.ts";
 import { hasMultilineKey, multilineKeyProblem, withUnusedAnchor } from "../lib/yaml/swallowed-text.ts";
 
 export interface Position {
@@ -120,7 +120,7 @@ export interface FirstDocument {
 /** @throws YamlError if it is malformed or far too large. */
 export function parseFirstDocument(original: string): FirstDocument {
   const source = withLineFeeds(original).replaceAll("\u0085", "\n");
-  if (hasMoreTokensThan(source, tokensMax)) {
+  if (countTokens(source, tokensMax) === undefined) {
     throw new YamlError({ at: { line: 1, column: 1 }, message: `more than ${nodesMax} values` });
   }
 

@@ -6,12 +6,12 @@ export const withLineFeeds = (text: string): string => text.replace(/\r(?!\n)/g,
 
 /**
  * The parser takes about 400 bytes for each token, however short. Counting them takes no memory. A scalar is
- * two tokens, and each indicator, comment, space and line break is one.
+ * two tokens, and each indicator, comment, space and line break is one. Returns undefined above `tokensMax`.
  */
-export function hasMoreTokensThan(text: string, tokensMax: number): boolean {
+export function countTokens(text: string, tokensMax: number): number | undefined {
   let count = 0;
-  for (const _ of new Lexer().lex(withLineFeeds(text))) if (++count > tokensMax) return true;
-  return false;
+  for (const _ of new Lexer().lex(withLineFeeds(text))) if (++count > tokensMax) return undefined;
+  return count;
 }
 
 /** A level of maps is two ancestors: the map and its pair. No reader accepts more than 100 levels. */

@@ -41,27 +41,36 @@ const sections = ["keys", "roles", "users"];
 const expected =
   'expected the sections keys, roles or users, a list like [{"key": "/a", "value": "b"}], ' +
   "or the output of etcdctl get -w json";
+const useUnder = "To store each value of any file as a key, use `etclite ctl import --under PREFIX`";
 
 /**
  * Parses JSON. Without `readPassword`, passwords stay as they were written.
  * @throws FileError
  */
-export function parseJson(source: Source, json: string, readPassword?: PasswordReader): Content {
+export const parseJson = (source: Source, json: string, readPassword?: PasswordReader): Content =>
+  readJson(source, json, (root) => contentOf(root, readPassword));
+
+/**
+ * Returns what `read` makes of the root.
+ * @throws FileError
+ */
+export function readJson(source: Source, json: string, read: (root: FileNode) => Content): Content {
   const root = new JsonNode(source, json);
   if (root.at === json.length) throw new FileError(root, `the file is empty: ${expected}`);
 
   try {
-    return contentOf(root, readPassword);
+    return read(root);
   } finally {
     // A mistake in the syntax takes precedence, since it may be the cause of any other.
     root.checkIsWholeText();
   }
 }
 
+export const withoutAccounts = (list: KeyList): Content => ({ ...list, roles: new Map(), users: new Map() });
+
 /** @throws FileError */
 export function contentOf(root: FileNode, readPassword: PasswordReader = (node) => node.text()): Content {
-  const noAccounts = { roles: new Map(), users: new Map() };
-  if (root.kind === "list") return { ...keysOfList(root.items()), ...noAccounts };
+  if (root.kind === "list") return withoutAccounts(keysOfList(root.items()));
 
   const members = root.kind === "map" ? root.members() : new Map<string, FileNode>();
   if (members.size === 0) {
@@ -70,10 +79,12 @@ export function contentOf(root: FileNode, readPassword: PasswordReader = (node) 
 
   const hasSection = sections.some((section) => members.has(section));
   const dumped = hasSection ? undefined : keysOfDump(members);
-  if (dumped !== undefined) return { ...dumped, ...noAccounts };
+  if (dumped !== undefined) return withoutAccounts(dumped);
 
   const unknown = unknownMember(members, sections);
-  if (unknown) throw new FileError(unknown[1], `unknown section ${quotedName(unknown[0])}: ${expected}`);
+  if (unknown) {
+    throw new FileError(unknown[1], `unknown section ${quotedName(unknown[0])}: ${expected}. ${useUnder}`);
+  }
 
   return {
     ...keysIn(members.get("keys")),

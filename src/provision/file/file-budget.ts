@@ -3,10 +3,12 @@
  * measured on Bun from the largest files of each shape that a cgroup admits.
  */
 import { isAscii } from "node:buffer";
+import { MiB } from "../../lib/scales.ts";
 import { UnusableFileError } from "../../lib/unusable-file-error.ts";
 import { encodingOf } from "../../lib/user-files.ts";
 import { describeShortage, type SpareMemory } from "../../runtime/spare-memory.ts";
-import { surveyJson } from "./survey-json.ts";
+import { openMembersMax, surveyJson } from "./survey-json.ts";
+import type { KeyBudget } from "./under-prefix.ts";
 
 /** For each byte, while the bytes and their text exist together. The kernel needs a little for each too. */
 const decodingCost = 2.05;
@@ -21,6 +23,12 @@ const nestedCost = 400;
 /** The part of `keyCost` that is allocated only after all files have been read. */
 const plannedKeyCost = 255;
 const yamlTokenCost = 205;
+/** In addition, for the second entry of a key that gets a prefix. */
+const renamedCost = 150;
+/** For each byte of a key that has been joined from its parts. The runtime keeps some of their memory. */
+const builtKeyCost = 2;
+/** Walking a tree leaves garbage in proportion to its keys. */
+const collectionIntervalBytes = 8 * MiB;
 
 const utf8MarkBytes = 3;
 const smallerFiles = "import smaller files one after the other, each with its own prefix, or add memory";
@@ -69,15 +77,50 @@ export class FileBudget {
     this.collectGarbage();
   }
 
-  /** The number of tokens that the YAML parser has memory for. */
-  get yamlTokensMax(): number {
-    return (this.#spareBytes - this.#costOfFile(textCost)) / yamlTokenCost;
+  /** Instead of `admitJson`, if each leaf is a key. The parser holds the members of all open maps. */
+  admitJsonTree(text: string): void {
+    this.#admit(this.#costOfFile(textCost) + keyCost * openMembersMax(text));
+    this.collectGarbage();
   }
 
-  /** The error for a file with more than `yamlTokensMax` tokens. */
-  yamlError(): Error {
-    const problem = `as YAML, the file ${describeShortage(this.#spareBytes)}`;
-    return new UnusableFileError(this.#name, `${problem}: write it as JSON, which needs less`);
+  /** Before the text is parsed. */
+  admitYaml(tokenCount: number): void {
+    const bytes = this.#costOfFile(textCost) + yamlTokenCost * tokenCount;
+    if (bytes > this.#spareBytes) {
+      const problem = `as YAML, the file ${describeShortage(this.#spareBytes)}`;
+      throw new UnusableFileError(this.#name, `${problem}: write it as JSON, which needs less`);
+    }
+    this.#admittedBytes = bytes;
+  }
+
+  /**
+   * Admits keys below a prefix one by one. Their size is not that of the file: each repeats the names above
+   * it, and an alias repeats a whole tree. `json` is the text, unless that is YAML.
+   */
+  forKeys(json: string | undefined): KeyBudget {
+    let bytes = json === undefined ? this.#admittedBytes : this.#costOfFile(textCost);
+    let uncollectedBytes = 0;
+    const add = (more: number): void => {
+      bytes += more;
+      this.#admit(bytes);
+
+      uncollectedBytes += more;
+      if (uncollectedBytes < collectionIntervalBytes) return;
+      this.#memory.makeRoom(uncollectedBytes);
+      uncollectedBytes = 0;
+    };
+
+    // Without an escape or a character beyond ASCII, a value is a slice of the text.
+    const mayCopy = json === undefined || /[\\\u0080-\uffff]/.test(json);
+    return {
+      admitList: () => {
+        if (json !== undefined) this.admitJson(json);
+        bytes = this.#admittedBytes;
+      },
+      admitRenamed: (keyBytes) => add(renamedCost + builtKeyCost * keyBytes),
+      admitLeaf: (keyBytes, valueBytes) =>
+        add(keyCost + builtKeyCost * keyBytes + (mayCopy ? valueBytes : 0)),
+    };
   }
 
   /** The costs assume that the garbage of one step is gone before the next. */

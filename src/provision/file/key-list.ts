@@ -65,6 +65,15 @@ export function fileLine(key: Uint8Array, value: Uint8Array, lease: bigint): str
 export const fileLines = (keys: readonly KeyAndValue[]): string[] =>
   keys.map(({ key, value, lease = 0n }) => fileLine(fromBinaryKey(key), fromBinaryKey(value), lease));
 
+/** Whether `node` has a key and a value, and only fields of an export's entry or of Consul's. */
+export function isListEntry(node: FileNode): boolean {
+  if (node.kind !== "map") return false;
+
+  const fields = node.members();
+  const known = fields.has("flags") ? fieldsOf.consul : fieldsOf.list;
+  return fields.has("key") && fields.has("value") && unknownMember(fields, known) === undefined;
+}
+
 /** @throws FileError */
 export function keysOfList(entries: Iterable<FileNode>, knownForm?: Form): KeyList {
   const keys: FileKey[] = [];

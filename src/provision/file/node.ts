@@ -27,7 +27,7 @@ export interface FileNode extends SourceLocation {
 }
 
 /** Maps and lists may be nested this deeply. */
-const depthMax = 100;
+export const depthMax = 100;
 
 /** Returns `NAME:LINE:COLUMN`, or the name of a source without a text. */
 export function describeLocation({ source: { name, text }, at }: SourceLocation): string {

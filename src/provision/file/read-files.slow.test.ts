@@ -108,6 +108,15 @@ describe("a file of keys", () => {
     );
   });
 
+  it("is rejected if nested merges repeat empty maps beyond the limit", async () => {
+    const levels = Array.from({ length: 40 }, (_, i) => `k${i + 1}: &a${i + 1} {<<: [*a${i}, *a${i}]}\n`);
+    writeFileSync(path, `k0: &a0 {}\n${levels.join("")}`);
+    await assert.rejects(
+      readFiles([path], {}, undefined, undefined, "/"),
+      /aliases expanded: the file is larger/,
+    );
+  });
+
   it("does not print a list of aliases in an error", async () => {
     const text = "- { key: a, value: b, lease: [&a [x, x], &b [*a, *a], [*b, *b]] }\n";
     await assert.rejects(read(text), /has the lease a list, expected/);

@@ -7,22 +7,37 @@ import { UnusableFileError } from "../../lib/unusable-file-error.ts";
 import { checkFileSize, decodeText, fileBytesMax } from "../../lib/user-files.ts";
 import { readChecked, readStandardInput, type SizeCheck } from "../../runtime/files/read-user-file.ts";
 import { type SpareMemory, spareMemory } from "../../runtime/spare-memory.ts";
-import { type Content, contentOf, type PasswordReader, parseJson } from "./content.ts";
+import {
+  type Content,
+  contentOf,
+  type PasswordReader,
+  parseJson,
+  readJson,
+  withoutAccounts,
+} from "./content.ts";
 import { FileBudget } from "./file-budget.ts";
 import { merge } from "./merge.ts";
+import type { FileNode } from "./node.ts";
 import { objectJson } from "./object-json.ts";
 import { passwordReader } from "./password.ts";
 import { isJson, startsAsYaml } from "./syntax.ts";
+import { keysUnder } from "./under-prefix.ts";
 import { tooLargeForYaml, yamlBytesMax } from "./yaml-limits.ts";
 
 /** The caller owns the bytes. */
 type InputReader = (check: SizeCheck) => Promise<Uint8Array>;
+
+interface Reading {
+  readonly readPassword: PasswordReader;
+  readonly under: string | undefined;
+}
 
 /** A smaller buffer may be the runtime's pool, which cannot be detached. */
 const releasedBytesMin = 256 * 1024;
 
 /**
  * Returns the merged content of the files. The path "-" is standard input.
+ * @param under A binary string. With it, each leaf of the files is a key below this prefix.
  * @throws Error that names the file, and the line and column of a mistake in it, or the memory that it needs.
  */
 export async function readFiles(
@@ -30,6 +45,7 @@ export async function readFiles(
   variables: Environment,
   readInput: InputReader = readStandardInput,
   memory: SpareMemory = spareMemory,
+  under?: string,
 ): Promise<Content> {
   const contents: Content[] = [];
   let keyCount = 0;
@@ -39,7 +55,7 @@ export async function readFiles(
     const budget = new FileBudget(name, memory, keyCount);
 
     const text = await readText(name, read, budget);
-    const content = await parse(name, text, passwordReader(variables), budget);
+    const content = await parse(name, text, { readPassword: passwordReader(variables), under }, budget);
     contents.push(content);
     keyCount += content.keys.length;
     budget.collectGarbage();
@@ -96,18 +112,26 @@ function release({ buffer, length }: Uint8Array): void {
 async function parse(
   name: string,
   text: string,
-  readPassword: PasswordReader,
+  { readPassword, under }: Reading,
   budget: FileBudget,
 ): Promise<Content> {
-  if (isJson(name, text)) {
-    budget.admitJson(text);
-    return parseJson({ name, text }, text, readPassword);
+  const isJsonFile = isJson(name, text);
+  const read = (root: FileNode): Content => {
+    if (under === undefined) return contentOf(root, readPassword);
+    return withoutAccounts(keysUnder(under, root, budget.forKeys(isJsonFile ? text : undefined)));
+  };
+
+  if (isJsonFile) {
+    if (under === undefined) budget.admitJson(text);
+    else budget.admitJsonTree(text);
+    return readJson({ name, text }, text, read);
   }
 
   // The YAML parser is slow to load and to run.
-  const { fitsYaml, yamlRoot } = await import("./yaml-node.ts");
-  if (!fitsYaml(text, budget.yamlTokensMax)) {
-    throw fitsYaml(text) ? budget.yamlError() : new UnusableFileError(name, tooLargeForYaml);
-  }
-  return contentOf(yamlRoot(name, text), readPassword);
+  const { countYamlTokens, yamlRoot } = await import("./yaml-node.ts");
+  const tokenCount = countYamlTokens(text);
+  if (tokenCount === undefined) throw new UnusableFileError(name, tooLargeForYaml);
+
+  budget.admitYaml(tokenCount);
+  return read(yamlRoot(name, text, { mergesMaps: under !== undefined }));
 }

@@ -1,5 +1,6 @@
 /** Measures JSON before it is parsed. Unlike the parser, this takes no memory, and accepts any text. */
 import { stringEnd } from "./json-node.ts";
+import { depthMax } from "./node.ts";
 
 export interface JsonSurvey {
   /** The items of a list, or the entries of all sections of a map. */
@@ -25,6 +26,31 @@ export function surveyJson(json: string): JsonSurvey {
     if (isNested || encodedEntry.test(entry)) copiedLength += entry.length;
   }
   return { entryCount, nestedCount, copiedLength };
+}
+
+/** Returns the largest number of members that a map and the maps around it have together. */
+export function openMembersMax(json: string): number {
+  const open: { readonly isMap: boolean; count: number; innerMax: number }[] = [];
+  let largest = 0;
+  const close = (): void => {
+    const { count, innerMax } = open.pop()!;
+    const parent = open.at(-1);
+    if (parent) parent.innerMax = Math.max(parent.innerMax, count + innerMax);
+    largest = Math.max(largest, count + innerMax);
+  };
+
+  // The parser stops at a greater depth.
+  let at = nextPunctuation(json, 0);
+  for (; at < json.length && open.length <= depthMax; at = nextPunctuation(json, at + 1)) {
+    const innermost = open.at(-1);
+    if (json[at] === "{") open.push({ isMap: true, count: 1, innerMax: 0 });
+    else if (json[at] === "[") open.push({ isMap: false, count: 0, innerMax: 0 });
+    else if (json[at] !== "," && innermost) close();
+    else if (innermost?.isMap) innermost.count++;
+  }
+
+  while (open.length > 0) close();
+  return largest;
 }
 
 function* entriesOf(json: string): Generator<string> {

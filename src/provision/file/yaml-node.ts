@@ -1,23 +1,31 @@
 /** Reads YAML, with every scalar as it was typed. */
 import { type Document, isAlias, isMap, isNode, isScalar, isSeq, type Node, type Scalar } from "yaml";
 import { checkFileSize, fileBytesMax } from "../../lib/user-files.ts";
-import { hasMoreTokensThan } from "../../lib/yaml/linear-parsing.ts";
+import { countTokens } from "../../lib/yaml/linear-parsing.ts";
 import { parseOneDocument } from "../../lib/yaml/one-document.ts";
 import { checkDepth, collectionJson, duplicateName, FileError, type FileNode, type Source } from "./node.ts";
 import { yamlCharactersMax, yamlTokensMax } from "./yaml-limits.ts";
 import { checkPunctuation } from "./yaml-mistakes.ts";
 
-/** `tokensMax` can only lower the fixed limit. */
-export const fitsYaml = (text: string, tokensMax = yamlTokensMax): boolean =>
-  text.length <= yamlCharactersMax && !hasMoreTokensThan(text, Math.min(tokensMax, yamlTokensMax));
+/** Returns undefined if the text exceeds the limits of YAML. */
+export const countYamlTokens = (text: string): number | undefined =>
+  text.length <= yamlCharactersMax ? countTokens(text, yamlTokensMax) : undefined;
+
+export interface YamlOptions {
+  /** Whether `<<` merges maps. Otherwise it is an error. */
+  readonly mergesMaps: boolean;
+}
+
+/** What a node counts for in the expanded file. Aliases can repeat even empty ones without bounds. */
+const nodeLength = 100;
 
 /** @throws Error that starts with `NAME:LINE:COLUMN`. */
-export function yamlRoot(name: string, text: string): FileNode {
+export function yamlRoot(name: string, text: string, options: YamlOptions): FileNode {
   const parsed = parseOneDocument(text, name, { schema: "failsafe" });
   checkPunctuation(parsed, text);
 
   const { document, repeatedLength } = parsed;
-  const file = new YamlFile({ name, text }, document);
+  const file = new YamlFile({ name, text }, document, options);
   file.grow(text.length + repeatedLength);
   return new YamlNode(file, document.contents, 0, 0);
 }
@@ -25,13 +33,15 @@ export function yamlRoot(name: string, text: string): FileNode {
 class YamlFile {
   readonly source: Source;
   readonly document: Document;
+  readonly options: YamlOptions;
   /** The JSON of each map and list that has been converted. Aliases can repeat one without bounds. */
   readonly json = new Map<Node, string>();
   #expandedLength = 0;
 
-  constructor(source: Source, document: Document) {
+  constructor(source: Source, document: Document, options: YamlOptions) {
     this.source = source;
     this.document = document;
+    this.options = options;
   }
 
   /** @throws UnusableFileError */
@@ -103,21 +113,36 @@ class YamlNode implements FileNode {
 
   members(): Map<string, YamlNode> {
     const members = new Map<string, YamlNode>();
+    let merged: YamlNode | undefined;
     for (const { key, value } of isMap(this.#node) ? this.#node.items : []) {
       const name = this.#child(key, this.at);
       if (!isScalar(name.#node)) throw new FileError(name, "expected a scalar before the colon");
 
       const text = name.text();
-      if (text === "<<" && name.#node.type === "PLAIN") {
+      const isMerge = text === "<<" && name.#node.type === "PLAIN";
+      if (isMerge && !this.#file.options.mergesMaps) {
         throw new FileError(name, "maps cannot be merged with <<: use several files, or quote the name");
       }
+
       if (members.has(text)) throw duplicateName(name);
-      members.set(text, this.#child(value, name.at));
+      if (isMerge) merged = this.#child(value, name.at);
+      else members.set(text, this.#child(value, name.at));
     }
+
+    if (merged) merged.#mergeInto(members);
     return members;
   }
 
+  /** A map's own members take precedence, and then those of the first merged map that has them. */
+  #mergeInto(members: Map<string, YamlNode>): void {
+    for (const map of this.kind === "list" ? this.items() : [this]) {
+      if (map.kind !== "map") throw new FileError(map, "expected a map or a list of maps after <<");
+      for (const [name, value] of map.members()) if (!members.has(name)) members.set(name, value);
+    }
+  }
+
   #child(node: unknown, nearby: number): YamlNode {
+    this.#file.grow(nodeLength);
     return new YamlNode(this.#file, node, nearby, this.#depth + 1);
   }
 }

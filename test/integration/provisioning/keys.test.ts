@@ -113,6 +113,16 @@ describe("keys in a file", { timeout }, () => {
     await ctl.refuses({ keys: entries("/v/", 300), users: { new: {} } }, "", /the user new is new/);
   });
 
+  it("are the leaves of any file with --under, also in a dry run and a prune", async () => {
+    await ctl.import("db: {host: a, port: 1}", "--under /u/");
+    const plan = await ctl.import("db: {host: b}", "--under /u/ --prune /u/ --dry-run");
+    assert.match(plan, /^~ key \/u\/db\/host\n- key \/u\/db\/port\n/);
+
+    await ctl.import(await ctl.run("export /u/"), "--under /u2");
+    assert.equal(await ctl.run("get --prefix /u2/"), "/u2/u/db/host\na\n/u2/u/db/port\n1\n");
+    await ctl.refuses("a: b", "--under=", /--under needs a prefix/);
+  });
+
   it("are found among many others", async () => {
     const all = entries("/m/", 3000);
     await ctl.import(all);

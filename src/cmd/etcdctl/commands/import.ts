@@ -55,10 +55,14 @@ export async function importFiles(call: CtlCall): Promise<undefined> {
   const prefixes = flags.strings("prune").map((prefix) => toBinaryKey(bytesOf(prefix)));
   if (prefixes.includes("")) badArguments("--prune needs a prefix that is not empty");
 
+  // An unset variable must not make a copy overwrite its original.
+  const under = flags.isGiven("under") ? toBinaryKey(bytesOf(flags.string("under"))) : undefined;
+  if (under === "") badArguments("--under needs a prefix that is not empty");
+
   const options = await call.clientOptions();
   call.checkFormatIsSimpleOrJson();
   const memory = await io.spareMemory();
-  const reading = readFiles(args, io.env, io.readAll, memory);
+  const reading = readFiles(args, io.env, io.readAll, memory, under);
   const content = await orExit(reading, ExitCode.invalidInput, printableMessage);
   for (const warning of content.warnings) io.err(`Warning: ${printableMessage(warning)}\n`);
   checkPrefixes(content, prefixes);

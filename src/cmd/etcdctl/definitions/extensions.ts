@@ -82,6 +82,7 @@ are written atomically. After a failure, run it again. A file is the output of e
     app: {password: "\${APP_PASSWORD}", roles: [reader]}
 
 Several files are merged, and - is standard input. Only passwords may refer to environment variables.
+With --under /app/, the whole file is data: {db: {hosts: [a]}} is the key /app/db/hosts/0.
 `;
 
 const importCommand = (run: Runner): Command => ({
@@ -99,6 +100,7 @@ const importCommand = (run: Runner): Command => ({
       keepsCommas: true,
       usage: "delete the keys below this prefix that the files lack, unless they have a lease (repeatable)",
     },
+    text("under", "store each value of any YAML or JSON file as a key below this prefix"),
   ],
   run: run(async () => (await import("../commands/import.ts")).importFiles),
 });
