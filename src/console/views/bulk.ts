@@ -154,12 +154,13 @@ export async function importKeys(onChange: () => void): Promise<void> {
 
   checkFileSize(file.name, file.size, fileBytesMax.keys);
   const text = decodeText(new Uint8Array(await file.arrayBuffer()), file.name);
-  const { keys, roles, users, warnings } = parseJson({ name: file.name, text }, text);
+  const { keys, roles, users, absent, warnings } = parseJson({ name: file.name, text }, text);
   for (const warning of warnings) notifyUntilClosed(warning);
 
-  const skipped = Object.entries({ roles, users }).flatMap(([section, names]) =>
-    names.size > 0 ? section : [],
-  );
+  const skipped = Object.entries({
+    roles: roles.size + (absent?.roles.size ?? 0),
+    users: users.size + (absent?.users.size ?? 0),
+  }).flatMap(([section, count]) => (count > 0 ? section : []));
   if (skipped.length > 0) {
     notifyUntilClosed(
       `The console skips the ${skipped.join(" and ")} of ${file.name}. Use etclite ctl import.`,

@@ -30,12 +30,15 @@ export interface SeedSections {
   /** A string is stored as it is, and any other value as JSON. */
   readonly keys?: Readonly<Record<string, unknown>> | readonly SeedKey[];
   /** The grants of each role, such as "read:/config/" or `{ access: "read", key: "/one" }`. */
-  readonly roles?: Readonly<Record<string, readonly (string | Readonly<Record<string, string>>)[]>>;
+  readonly roles?: Readonly<
+    Record<string, readonly (string | Readonly<Record<string, string>>)[] | { readonly absent: true }>
+  >;
   /** A password may refer to environment variables, as in a file. */
   readonly users?: Readonly<
     Record<
       string,
-      { readonly password?: string; readonly "no-password"?: boolean; readonly roles?: readonly string[] }
+      | { readonly password?: string; readonly "no-password"?: boolean; readonly roles?: readonly string[] }
+      | { readonly absent: true }
     >
   >;
 }

@@ -14,10 +14,12 @@ import { accessTypes, byRange } from "../../provision/file/permissions.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
 import { authEnable } from "../../state/requests/auth/enable.ts";
 import { authRoleAdd } from "../../state/requests/auth/role-add.ts";
+import { authRoleDelete } from "../../state/requests/auth/role-delete.ts";
 import { authRoleGrantPermission } from "../../state/requests/auth/role-grant-permission.ts";
 import { authRoleRevokePermission } from "../../state/requests/auth/role-revoke-permission.ts";
 import { authUserAdd } from "../../state/requests/auth/user-add.ts";
 import { authUserChangePassword } from "../../state/requests/auth/user-change-password.ts";
+import { authUserDelete } from "../../state/requests/auth/user-delete.ts";
 import { authUserGrantRole } from "../../state/requests/auth/user-grant-role.ts";
 import { authUserRevokeRole } from "../../state/requests/auth/user-revoke-role.ts";
 import { put } from "../../state/requests/kv/put.ts";
@@ -154,5 +156,7 @@ function accountsOf(server: EtcdServer): AccountStore {
 
     grantRole: (user, role) => propose(server, proposalOf(authUserGrantRole, { user, role })),
     revokeRole: (name, role) => propose(server, proposalOf(authUserRevokeRole, { name, role })),
+    deleteUser: (name) => propose(server, proposalOf(authUserDelete, { name })),
+    deleteRole: (role) => propose(server, proposalOf(authRoleDelete, { role })),
   };
 }

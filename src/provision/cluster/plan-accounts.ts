@@ -2,7 +2,7 @@
 import { printable } from "../../lib/printable.ts";
 import { rootName } from "../../state/auth/caller.ts";
 import type { Accounts, User } from "../file/content.ts";
-import { FileError } from "../file/node.ts";
+import { FileError, type SourceLocation } from "../file/node.ts";
 import { describePermission, type Permission, type Permissions, rangeIdOf } from "../file/permissions.ts";
 
 /** The roles and users of a cluster. A read resolves to undefined if the name does not exist. */
@@ -18,6 +18,9 @@ export interface AccountStore {
   setPassword(user: string, password: string): Promise<unknown>;
   grantRole(user: string, role: string): Promise<unknown>;
   revokeRole(user: string, role: string): Promise<unknown>;
+  deleteUser(user: string): Promise<unknown>;
+  /** Also takes the role from its users. */
+  deleteRole(role: string): Promise<unknown>;
 }
 
 /** What the output says of a change. */
@@ -35,8 +38,8 @@ export interface AccountChange extends Change {
 }
 
 /**
- * Returns the changes in an order that locks nobody out: grants, revocations, and then passwords. `caller` is
- * the user who applies them, "" for none, or undefined if that is unknown.
+ * Returns the changes in an order that locks nobody out: grants, revocations, deletions, and then passwords.
+ * `caller` is the user who applies them, "" for none, or undefined if that is unknown.
  * @throws FileError if the accounts do not suit this cluster.
  */
 export async function planAccounts(
@@ -47,6 +50,8 @@ export async function planAccounts(
   const planner = new Planner(store, accounts, caller);
   for (const [name, { permissions }] of accounts.roles) await planner.role(name, permissions);
   for (const [name, user] of accounts.users) await planner.user(name, user);
+  for (const [name, location] of accounts.absent?.users ?? []) await planner.absentUser(name, location);
+  for (const name of accounts.absent?.roles.keys() ?? []) await planner.absentRole(name);
 
   // A new password ends the user's tokens, so the caller's is the very last change.
   const { grants, revocations, passwords } = planner;
@@ -103,6 +108,34 @@ class Planner {
     else await this.#setPassword(name, user);
 
     if (user.roles !== undefined) await this.#setRoles(name, user, new Set(current), new Set(user.roles));
+  }
+
+  async absentUser(name: string, location: SourceLocation): Promise<void> {
+    const roles = await this.#store.rolesOf(name);
+    if (roles === undefined) return;
+
+    if (name === this.#caller) throw invalid(location, name, "runs this import, and cannot be absent");
+    // Only a user with the role root can delete one.
+    if (this.#caller === undefined && roles.includes(rootName)) {
+      throw invalid(location, name, "may own the token of this import, and cannot be absent: use --user");
+    }
+
+    this.revocations.push({
+      kind: "user",
+      name,
+      action: "delete",
+      apply: () => this.#store.deleteUser(name),
+    });
+  }
+
+  async absentRole(name: string): Promise<void> {
+    if ((await this.#store.permissionsOf(name)) === undefined) return;
+    this.revocations.push({
+      kind: "role",
+      name,
+      action: "delete",
+      apply: () => this.#store.deleteRole(name),
+    });
   }
 
   #addUser(name: string, user: User): void {
@@ -168,8 +201,8 @@ class Planner {
   }
 }
 
-const invalid = (user: User, name: string, problem: string): Error =>
-  new FileError(user, printable(`the user ${name} ${problem}`));
+const invalid = (location: SourceLocation, name: string, problem: string): Error =>
+  new FileError(location, printable(`the user ${name} ${problem}`));
 
 /**
  * A grant replaces the type of access, but etcd looks for it only in the first permission with the same

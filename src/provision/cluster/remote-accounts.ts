@@ -3,6 +3,8 @@ import * as auth from "../../client/methods/auth.ts";
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import type { ErrorReason } from "../../codec/errors/reasons.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { rootName } from "../../state/auth/caller.ts";
+import type { Accounts } from "../file/content.ts";
 import { accessTypes, byRange } from "../file/permissions.ts";
 import type { ClusterConnection } from "./connection.ts";
 import type { AccountStore } from "./plan-accounts.ts";
@@ -56,7 +58,30 @@ export function remoteAccounts(connection: ClusterConnection): AccountStore {
     setPassword: (name, password) => connection.call(auth.userChangePassword, { name, password }),
     grantRole: (user, role) => connection.call(auth.userGrantRole, { user, role }),
     revokeRole: (name, role) => connection.call(auth.userRevokeRole, { name, role }),
+    deleteUser: (name) => connection.call(auth.userDelete, { name }),
+    deleteRole: (role) => connection.call(auth.roleDelete, { role }),
   };
+}
+
+export interface AccountNames {
+  readonly roles: readonly string[];
+  readonly users: readonly string[];
+}
+
+/** Returns the sorted names that the cluster has and `accounts` lack, except root. It needs the role root. */
+export async function onlyInCluster(
+  connection: ClusterConnection,
+  accounts: Accounts,
+): Promise<AccountNames> {
+  const others = (section: keyof AccountNames, names: readonly string[]): string[] => {
+    const isInFiles = (name: string): boolean =>
+      accounts[section].has(name) || !!accounts.absent?.[section].has(name);
+    return names.filter((name) => name !== rootName && !isInFiles(name)).sort();
+  };
+
+  const { roles } = await connection.call(auth.roleList, {});
+  const { users } = await connection.call(auth.userList, {});
+  return { roles: others("roles", roles), users: others("users", users) };
 }
 
 const undefinedIf =

@@ -89,6 +89,15 @@ describe("a file", () => {
       ["roles: {r: [{access: read, key: b, range-end: a}]}", /sorts after the key/],
       ["roles: {r: [{access: read, key: a, prefix: true}]}", /:1:44: expected a grant/],
       ['roles: {root: ["read:/"]}', /the role root has every permission/],
+      ["users: {root: {absent: true}}", /the user root cannot be absent/],
+      ["roles: {root: {absent: true}}", /the role root cannot be absent/],
+      ["roles: {r: {absent: false}}", /expected a list like .* or \{absent: true\}/],
+      ["users: {u: {absent: yes}}", /expected true or false/],
+      ["users: {u: {absent: true, roles: []}}", /no other field beside absent/],
+      [
+        "roles: {r: {absent: true}}\nusers: {u: {roles: [r]}}",
+        /:2:12: the user u has the role r, but it is absent at .*:1:12/,
+      ],
       ["users: {u: {password: a, no-password: true}}", /not both/],
       ['users: {u: {password: ""}}', /1 to 72 bytes/],
       [`users: {u: {password: ${"ü".repeat(37)}}}`, /1 to 72 bytes/],
@@ -140,6 +149,13 @@ describe("several files", () => {
     const second = 'keys: {a: "1", b: 2}\nroles: {r: ["readwrite:/"]}\nusers: {u: {password: "${SET}"}}';
     const { keys, users } = await merged(first, second);
     assert.deepEqual([keys.length, users.get("u")!.password, users.get("u")!.roles], [2, "secret", ["r"]]);
+  });
+
+  it("may not define what another says is absent", async () => {
+    const absent = "users: {u: {absent: true}}\nroles: {r: {absent: true}}";
+    assert.deepEqual([...(await merged(absent, "keys: {}", absent)).absent.users.keys()], ["u"]);
+    for (const other of ["users: {u: {absent: false}}", "roles: {r: []}", "users: {v: {roles: [r]}}"])
+      await assert.rejects(merged(other, absent), /but it is absent at/);
   });
 
   it("may not differ", async () => {

@@ -27,9 +27,17 @@ export interface User extends SourceLocation {
   readonly roles: readonly string[] | undefined;
 }
 
+/** The entries with `absent: true`, by name. */
+export interface Absent {
+  readonly roles: ReadonlyMap<string, SourceLocation>;
+  readonly users: ReadonlyMap<string, SourceLocation>;
+}
+
 export interface Accounts {
   readonly roles: ReadonlyMap<string, Role>;
   readonly users: ReadonlyMap<string, User>;
+  /** What must not exist. Undefined if no file has the section `roles` or `users`, not even an empty one. */
+  readonly absent?: Absent | undefined;
 }
 
 export interface Content extends Accounts, KeyList {}
@@ -86,11 +94,13 @@ export function contentOf(root: FileNode, readPassword: PasswordReader = (node) 
     throw new FileError(unknown[1], `unknown section ${quotedName(unknown[0])}: ${expected}. ${useUnder}`);
   }
 
-  return {
-    ...keysIn(members.get("keys")),
-    roles: named(members.get("roles"), "role", roleIn),
-    users: named(members.get("users"), "user", (node) => userIn(node, readPassword)),
-  };
+  const keys = keysIn(members.get("keys"));
+  if (!members.has("roles") && !members.has("users")) return withoutAccounts(keys);
+
+  const roles = named(members.get("roles"), "role", roleIn);
+  const users = named(members.get("users"), "user", (node) => userIn(node, readPassword));
+  const absent = { roles: roles.absent, users: users.absent };
+  return { ...keys, roles: roles.present, users: users.present, absent };
 }
 
 function keysIn(section: FileNode | undefined): KeyList {
@@ -112,17 +122,36 @@ function named<T>(
   section: FileNode | undefined,
   kind: string,
   read: (node: FileNode, name: string) => T,
-): Map<string, T> {
-  const found = new Map<string, T>();
+): { present: Map<string, T>; absent: Map<string, SourceLocation> } {
+  const present = new Map<string, T>();
+  const absent = new Map<string, SourceLocation>();
   for (const [name, node] of membersOf(section, `a map with the name of each ${kind}`)) {
     if (name === "") throw new FileError(node, `expected a ${kind} whose name is not empty`);
-    found.set(name, read(node, name));
+
+    if (!isAbsent(node)) present.set(name, read(node, name));
+    else if (name === rootName) throw new FileError(node, `the ${kind} root cannot be absent`);
+    else absent.set(name, { source: node.source, at: node.at });
   }
-  return found;
+  return { present, absent };
+}
+
+function isAbsent(node: FileNode): boolean {
+  const fields = node.kind === "map" ? node.members() : undefined;
+  if (fields === undefined || !isTrue(fields.get("absent"))) return false;
+
+  const other = unknownMember(fields, ["absent"]);
+  if (other) throw new FileError(other[1], "expected no other field beside absent: true");
+  return true;
+}
+
+function isTrue(flag: FileNode | undefined): boolean {
+  if (flag !== undefined && flag.kind !== "boolean") throw new FileError(flag, "expected true or false");
+  return flag?.text().toLowerCase() === "true";
 }
 
 function roleIn(node: FileNode, name: string): Role {
-  const permissions = byRange(Array.from(itemsOf(node, 'a list like ["read:/config/"]'), permissionIn));
+  const grants = itemsOf(node, 'a list like ["read:/config/"], or {absent: true}');
+  const permissions = byRange(Array.from(grants, permissionIn));
   if (name === rootName && permissions.size > 0) {
     throw new FileError(node, "the role root has every permission, expected an empty list");
   }
@@ -133,8 +162,9 @@ function userIn(node: FileNode, readPassword: PasswordReader): User {
   const fields = membersOf(node, "a map with password and roles");
 
   // An unknown name is not quoted. After a comma or without a space, it is a part of the password.
-  const unknown = unknownMember(fields, ["password", "no-password", "roles"]);
-  if (unknown) throw new FileError(unknown[1], "unknown field, expected only password, no-password, roles");
+  const known = ["password", "no-password", "roles", "absent"];
+  const unknown = unknownMember(fields, known);
+  if (unknown) throw new FileError(unknown[1], `unknown field, expected only ${known.join(", ")}`);
 
   const roles = fields.get("roles");
   return {
@@ -146,10 +176,7 @@ function userIn(node: FileNode, readPassword: PasswordReader): User {
 }
 
 function passwordIn(fields: ReadonlyMap<string, FileNode>, readPassword: PasswordReader): User["password"] {
-  const flag = fields.get("no-password");
-  if (flag !== undefined && flag.kind !== "boolean") throw new FileError(flag, "expected true or false");
-
-  const hasNone = flag?.text().toLowerCase() === "true";
+  const hasNone = isTrue(fields.get("no-password"));
   const password = fields.get("password");
   if (password === undefined) return hasNone ? false : undefined;
 

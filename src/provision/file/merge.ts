@@ -1,14 +1,37 @@
 /** Merges the contents of several files. No file overrides another, so their order has no effect. */
 import { displayKey } from "../../lib/binary-text.ts";
 import { printable } from "../../lib/printable.ts";
-import type { Content, Role, User } from "./content.ts";
+import type { Absent, Accounts, Content, Role, User } from "./content.ts";
 import type { FileKey } from "./key-list.ts";
 import { describeLocation, FileError, type SourceLocation } from "./node.ts";
 
 /** @throws FileError if two files define a key, a role or a user differently. */
 export function merge(contents: readonly Content[]): Content {
-  if (contents.length === 1) return contents[0]!;
+  const merged = contents.length === 1 ? contents[0]! : mergeSeveral(contents);
+  checkAbsent(merged);
+  return merged;
+}
 
+/** @throws FileError if a role or a user that is absent is also defined, or such a role is granted. */
+export function checkAbsent({ roles, users, absent }: Accounts): void {
+  const contradiction = (location: SourceLocation, problem: string, absentAt: SourceLocation): Error =>
+    new FileError(location, `${printable(problem)}, but it is absent at ${describeLocation(absentAt)}`);
+
+  for (const [name, role] of roles) {
+    const absentAt = absent?.roles.get(name);
+    if (absentAt) throw contradiction(role, `the role ${name} is defined`, absentAt);
+  }
+
+  for (const [name, user] of users) {
+    const absentAt = absent?.users.get(name);
+    if (absentAt) throw contradiction(user, `the user ${name} is defined`, absentAt);
+
+    const role = user.roles?.find((granted) => absent?.roles.has(granted));
+    if (role) throw contradiction(user, `the user ${name} has the role ${role}`, absent!.roles.get(role)!);
+  }
+}
+
+function mergeSeveral(contents: readonly Content[]): Content {
   const keys = new Map<string, FileKey>();
   const roles = new Map<string, Role>();
   const users = new Map<string, User>();
@@ -17,7 +40,19 @@ export function merge(contents: readonly Content[]): Content {
     for (const [name, role] of content.roles) roles.set(name, mergeRole(name, roles.get(name) ?? role, role));
     for (const [name, user] of content.users) users.set(name, mergeUser(name, users.get(name) ?? user, user));
   }
-  return { keys: [...keys.values()], roles, users, warnings: contents.flatMap(({ warnings }) => warnings) };
+
+  const warnings = contents.flatMap((content) => content.warnings);
+  return { keys: [...keys.values()], roles, users, absent: mergeAbsent(contents), warnings };
+}
+
+function mergeAbsent(contents: readonly Content[]): Absent | undefined {
+  const all = contents.flatMap(({ absent }) => absent ?? []);
+  if (all.length === 0) return undefined;
+
+  return {
+    roles: new Map(all.flatMap(({ roles }) => [...roles])),
+    users: new Map(all.flatMap(({ users }) => [...users])),
+  };
 }
 
 const conflict = (what: string, first: SourceLocation, second: SourceLocation): Error =>

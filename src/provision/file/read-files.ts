@@ -68,7 +68,7 @@ export async function readFiles(
  * @throws Error that starts with `name`.
  */
 export const readObject = (name: string, content: unknown, variables: Environment): Content =>
-  parseJson({ name }, objectJson(name, content), passwordReader(variables));
+  merge([parseJson({ name }, objectJson(name, content), passwordReader(variables))]);
 
 async function readText(name: string, read: InputReader, budget: FileBudget): Promise<string> {
   const checkSize: SizeCheck = ({ bytes, head, isPipe }) => {

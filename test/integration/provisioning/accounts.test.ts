@@ -108,6 +108,32 @@ describe("roles and users in a file", { timeout }, () => {
     await root.refuses({ keys, users: { deployer: { password: "p" } } }, "", /created without a password/);
   });
 
+  it("are deleted if they are absent, and named if only the cluster has them", async () => {
+    const users = { gone: { password: "p", roles: ["root"] }, stays: { password: "p", roles: ["old"] } };
+    await root.import({ roles: { old: ["read:/old/"] }, users });
+
+    const { err } = await root.try("import -", { input: "users:" });
+    assert.match(err, /^Users that only the cluster has: .*gone, .*\nRoles that only the cluster has: .*old/);
+    assert.doesNotMatch(err, /\broot\b/);
+    assert.equal((await root.try("import -", { input: "keys:" })).err, "");
+
+    const file = { roles: { old: { absent: true } }, users: { gone: { absent: true }, deployer: {} } };
+    const { onlyInCluster } = JSON.parse(await root.import(file, "--dry-run -w json"));
+    assert.deepEqual(
+      onlyInCluster.users.filter((name) => /^(gone|stays|deployer)$/.test(name)),
+      ["stays"],
+    );
+    await as("gone:p").refuses(file, "", /gone runs this import, and cannot be absent/);
+
+    assert.match(await root.import(file), /^- user gone\n- role old\nKeys/);
+    assert.match((await as("gone:p").try("get /a")).err, /authentication failed/);
+    assert.match((await as("stays:p").try("get /old/a")).err, /permission denied/);
+    assert.doesNotMatch(await root.import(file), /Roles/);
+
+    // A user without the role root may import a file that changes no account.
+    await as("stays:p").import({ users: { stays: { roles: [] } } });
+  });
+
   it("may change the caller's own password", async () => {
     await root.import({ users: { own: { password: "1", roles: ["root"] }, next: { password: "1" } } });
     await as("own:1").import({ users: { own: { password: "2" }, next: { password: "2" } } });

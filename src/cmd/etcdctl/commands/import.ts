@@ -2,7 +2,6 @@
 
 import type { ClientOptions } from "../../../client/client.ts";
 import { ClientError } from "../../../client/client-error.ts";
-import { roleList } from "../../../client/methods/auth.ts";
 import { GrpcCode, hasReason } from "../../../codec/errors/etcd-error.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { displayKey } from "../../../lib/binary-text.ts";
@@ -14,7 +13,11 @@ import { divide, findDenied } from "../../../provision/cluster/batches.ts";
 import { ClusterConnection } from "../../../provision/cluster/connection.ts";
 import { type AccountChange, type Change, planAccounts } from "../../../provision/cluster/plan-accounts.ts";
 import { type KeyChange, type KeyPlan, planKeys } from "../../../provision/cluster/plan-keys.ts";
-import { remoteAccounts } from "../../../provision/cluster/remote-accounts.ts";
+import {
+  type AccountNames,
+  onlyInCluster,
+  remoteAccounts,
+} from "../../../provision/cluster/remote-accounts.ts";
 import { ConflictError, writeBatch } from "../../../provision/cluster/transactions.ts";
 import type { Content } from "../../../provision/file/content.ts";
 import { readFiles } from "../../../provision/file/read-files.ts";
@@ -44,6 +47,8 @@ interface Plan {
   readonly keys: KeyPlan;
   readonly transactionCount: number;
   readonly steps: readonly Step[];
+  /** Undefined if the files have no accounts, or the user may not list them. */
+  readonly onlyInCluster: AccountNames | undefined;
   /** Set if the user may read the keys, which is enough to show the plan, but may not write them. */
   readonly denied: Error | undefined;
 }
@@ -97,7 +102,7 @@ async function makePlan(
   bar: ProgressBar,
   memory: SpareMemory,
 ): Promise<Plan> {
-  const accounts = await accountChanges(connection, content, options);
+  const accounts = await accountPlan(connection, content, options);
 
   const onProgress = (count: number): void => {
     // The runtime would let the values that have been compared pile up to the size of the file.
@@ -113,30 +118,33 @@ async function makePlan(
       describe: () => batch.map(changeOf),
       apply: () => writeBatch(connection, batch),
     })),
-    ...accounts.map((change) => ({ changeCount: 1, describe: () => [change], apply: change.apply })),
+    ...accounts.changes.map((change) => ({ changeCount: 1, describe: () => [change], apply: change.apply })),
   ];
   return {
     keys,
     transactionCount: batches.length,
     steps,
+    onlyInCluster: accounts.onlyInCluster,
     denied: await findDenied(connection, keys.changes),
   };
 }
 
-async function accountChanges(
+async function accountPlan(
   connection: ClusterConnection,
   content: Content,
   options: ClientOptions,
-): Promise<AccountChange[]> {
-  try {
-    const caller = content.users.size > 0 ? callerName(options) : "";
-    const changes = await planAccounts(remoteAccounts(connection), content, caller);
+): Promise<{ changes: AccountChange[]; onlyInCluster?: AccountNames }> {
+  if (content.absent === undefined) return { changes: [] };
 
-    // Any user may read its own roles. Only those who may also change them get this list.
-    if (changes.length > 0) await connection.call(roleList, {});
-    return changes;
+  let changes: AccountChange[] | undefined;
+  try {
+    changes = await planAccounts(remoteAccounts(connection), content, callerName(options));
+
+    // Any user may read its own roles. Only those who may also change them get these lists.
+    return { changes, onlyInCluster: await onlyInCluster(connection, content) };
   } catch (error) {
     if (!hasReason(error, "permissionDenied")) throw error;
+    if (changes?.length === 0) return { changes };
     throw new Error(`${messageOf(error)}: importing roles and users requires the role root`);
   }
 }

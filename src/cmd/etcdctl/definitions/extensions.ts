@@ -80,6 +80,7 @@ are written atomically. After a failure, run it again. A file is the output of e
     reader: ["read:/config/"]
   users:
     app: {password: "\${APP_PASSWORD}", roles: [reader]}
+    former-admin: {absent: true}
 
 Several files are merged, and - is standard input. Only passwords may refer to environment variables.
 With --under /app/, the whole file is data: {db: {hosts: [a]}} is the key /app/db/hosts/0.

@@ -3,11 +3,13 @@ import { displayKey, textOf, toBase64 } from "../../../lib/binary-text.ts";
 import { printable, printableJson, printableLines } from "../../../lib/printable.ts";
 import type { Change } from "../../../provision/cluster/plan-accounts.ts";
 import type { KeyPlan } from "../../../provision/cluster/plan-keys.ts";
+import type { AccountNames } from "../../../provision/cluster/remote-accounts.ts";
 import type { CtlIo } from "../io.ts";
 
 interface Import {
   readonly keys: KeyPlan;
   readonly transactionCount: number;
+  readonly onlyInCluster: AccountNames | undefined;
   readonly isDryRun: boolean;
   readonly isJson: boolean;
 }
@@ -40,12 +42,13 @@ export class ImportReport {
   }
 
   end(): void {
-    const { keys, isJson, isDryRun } = this.#import;
+    const { keys, onlyInCluster, isJson, isDryRun } = this.#import;
     if (isJson) this.#endJson(true, []);
     else this.#io.out(this.#summary());
 
     const skipped = keys.leaseEnded.map((key) => `Skipped the key ${displayKey(key)}: its lease has ended.`);
-    const notes = isDryRun ? [...skipped, "This was a dry run: nothing was written."] : skipped;
+    const notes = [...skipped, ...notesOn(onlyInCluster)];
+    if (isDryRun) notes.push("This was a dry run: nothing was written.");
     if (notes.length > 0) this.#io.err(printableLines(notes));
   }
 
@@ -77,7 +80,7 @@ export class ImportReport {
   }
 
   #endJson(isComplete: boolean, uncertain: readonly Change[]): void {
-    const { keys, transactionCount, isDryRun } = this.#import;
+    const { keys, transactionCount, onlyInCluster, isDryRun } = this.#import;
     const outcome = {
       dryRun: isDryRun,
       complete: isComplete,
@@ -90,10 +93,22 @@ export class ImportReport {
         skipped: keys.leaseEnded.length,
         keptForLease: keys.sparedCount,
       },
+      onlyInCluster,
       uncertain: uncertain.map(jsonOf),
     };
     this.#io.out(`],${withoutBrackets(outcome)}}\n`);
   }
+}
+
+function notesOn(onlyInCluster: AccountNames | undefined): string[] {
+  const { users = [], roles = [] } = onlyInCluster ?? {};
+  const note = (kind: string, names: readonly string[]): string[] =>
+    names.length === 0 ? [] : [`${kind} that only the cluster has: ${names.join(", ")}.`];
+
+  const notes = [...note("Users", users), ...note("Roles", roles)];
+  return notes.length === 0
+    ? []
+    : [...notes, "They keep their access. To delete one, write NAME: {absent: true}."];
 }
 
 /** Returns the JSON of a list's items or of an object's members. */
