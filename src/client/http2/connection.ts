@@ -75,6 +75,9 @@ export interface KeepAlive {
   readonly probeAfterMs?: number;
 }
 
+/** The `probeAfterMs` of a client that has other endpoints to turn to. */
+export const failoverProbeMs = 1_000;
+
 /** Shared by all connections of the process. */
 const pool = new BufferPool();
 const flushQueue = new FlushQueue(systemClock);

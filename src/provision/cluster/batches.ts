@@ -9,7 +9,7 @@ import type { PlainInit } from "../../codec/services.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import { type ClusterConnection, isTooLarge } from "./connection.ts";
 import { deniedError, type KeyChange, keyError } from "./plan-keys.ts";
-import { type Batch, guardedTxn, transactionOf } from "./transactions.ts";
+import { type Batch, guardedTxn, putOf, transactionOf } from "./transactions.ts";
 
 /** etcd's default for `--max-txn-ops`, which is tried first. */
 const usualOpsMax = 128;
@@ -39,20 +39,59 @@ export async function divide(connection: ClusterConnection, changes: Batch): Pro
   if (changes.length <= opsMax && (await bytesFit(connection, key, encodedBytesOf(changes))))
     return [changes];
 
-  const largest = changes.reduce((a, b) => (bytesOfChange(b) > bytesOfChange(a) ? b : a));
-  if (!(await bytesFit(connection, key, encodedBytesOf([largest])))) {
-    const { wanted } = largest;
-    const size = wanted ? `with its value of ${wanted.value.length} bytes` : "twice, for a guarded deletion,";
-    const describe = (shown: string) => `the key ${shown} ${size} exceeds the limit of --max-request-bytes`;
-    throw keyError(largest.key, largest.wanted, describe);
-  }
+  const oversized = await findOversized(connection, key, changes);
+  const writes = changes.filter((change) => change.wanted !== undefined && !oversized.has(change));
+  const plainPuts = Array.from(oversized, (change) => [{ ...change, isPlainPut: true as const }]);
+
+  // A busy key that the files lack must not keep their keys out.
+  const deletions = changes.filter(({ wanted }) => wanted === undefined);
 
   for (let bytesMax = batchBytesMax; ;) {
-    const batches = split(changes, opsMax, bytesMax);
+    const batches = [...split(writes, opsMax, bytesMax), ...plainPuts, ...split(deletions, opsMax, bytesMax)];
     const bytes = batches.reduce((max, batch) => (batch.length > 1 ? Math.max(max, bytesOf(batch)) : max), 0);
     if (bytes === 0 || (await bytesFit(connection, key, bytes))) return batches;
     bytesMax = bytes / 2;
   }
+}
+
+/**
+ * Returns the writes that fit into a request only as a plain put.
+ * @throws Error that names a key which is too large for that too.
+ */
+async function findOversized(
+  connection: ClusterConnection,
+  key: Uint8Array,
+  changes: Batch,
+): Promise<Set<KeyChange>> {
+  const oversized = new Set<KeyChange>();
+  const upperBound = changes.reduce((max, change) => Math.max(max, bytesOfChange(change)), 0);
+  if (await bytesFit(connection, key, upperBound)) return oversized;
+
+  let fittingBytes = 0;
+  const isFitting = async (bytes: number): Promise<boolean> => {
+    if (bytes > fittingBytes && (await bytesFit(connection, key, bytes))) fittingBytes = bytes;
+    return bytes <= fittingBytes;
+  };
+
+  for (const change of changes.toSorted((a, b) => bytesOfChange(b) - bytesOfChange(a))) {
+    if (bytesOfChange(change) <= fittingBytes) break;
+    if (await isFitting(encodedBytesOf([change]))) continue;
+
+    const fitsAsPut =
+      change.wanted !== undefined && (await isFitting(encode("PutRequest", putOf(change)).length));
+    if (!fitsAsPut) throw tooLarge(change);
+    oversized.add(change);
+  }
+  return oversized;
+}
+
+function tooLarge({ key, wanted }: KeyChange): Error {
+  const size = wanted ? `with its value of ${wanted.value.length} bytes` : "twice, for a guarded deletion,";
+  return keyError(
+    key,
+    wanted,
+    (shown) => `the key ${shown} ${size} exceeds the limit of --max-request-bytes`,
+  );
 }
 
 function split(changes: Batch, opsMax: number, bytesMax: number): Batch[] {

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import { errors } from "../../codec/errors/table.ts";
 import { readObject } from "../file/read-files.ts";
+import { AccountQueue } from "./account-queue.ts";
 import { planAccounts } from "./plan-accounts.ts";
 
 it("a token of an unknown user deletes only users who cannot be its owner", async () => {
@@ -10,4 +12,34 @@ it("a token of an unknown user deletes only users who cannot be its owner", asyn
 
   await assert.rejects(plan("admin"), /admin may own the token of this import/);
   assert.equal((await plan("other"))[0].action, "delete");
+});
+
+it("a few passwords are checked at once", async () => {
+  let inFlight = 0;
+  let inFlightMax = 0;
+  const checkPassword = async () => {
+    inFlightMax = Math.max(inFlightMax, ++inFlight);
+    await new Promise(setImmediate);
+    inFlight--;
+    return "differs";
+  };
+
+  const names = [..."abcdefghij"];
+  const users = Object.fromEntries(names.map((name) => [name, { password: "p" }]));
+  const changes = await planAccounts(
+    { rolesOf: async () => [], checkPassword },
+    readObject("file", { users }, {}),
+    "a",
+  );
+  assert.equal(changes.map(({ name }) => name).join(""), "bcdefghija");
+  assert.equal(inFlightMax, 4);
+});
+
+it("a change that another client has made and undone is a conflict", async () => {
+  const exists = errors.roleAlreadyExist();
+  const store = { permissionsOf: async () => undefined, addRole: () => Promise.reject(exists) };
+  const accounts = readObject("file", { roles: { r: [] } }, {});
+
+  const queue = new AccountQueue(store, accounts, "", await planAccounts(store, accounts, ""));
+  await assert.rejects(queue.apply(queue.take()), /role name already exists/);
 });

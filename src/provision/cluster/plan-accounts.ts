@@ -5,12 +5,14 @@ import type { Accounts, User } from "../file/content.ts";
 import { FileError, type SourceLocation } from "../file/node.ts";
 import { describePermission, type Permission, type Permissions, rangeIdOf } from "../file/permissions.ts";
 
+/** "none" is a user who was created without a password. With authentication off, it is "unknown". */
+type PasswordState = "works" | "differs" | "unknown" | "none";
+
 /** The roles and users of a cluster. A read resolves to undefined if the name does not exist. */
 export interface AccountStore {
   permissionsOf(role: string): Promise<Permissions | undefined>;
   rolesOf(user: string): Promise<readonly string[] | undefined>;
-  /** "none" is a user who was created without a password. With authentication off, it is "unknown". */
-  checkPassword(user: string, password: string): Promise<"works" | "differs" | "unknown" | "none">;
+  checkPassword(user: string, password: string): Promise<PasswordState>;
   addRole(role: string): Promise<unknown>;
   grantPermission(role: string, permission: Permission): Promise<unknown>;
   revokePermission(role: string, permission: Permission): Promise<unknown>;
@@ -29,7 +31,7 @@ export interface Change {
   readonly kind: "key" | "role" | "user";
   /** For a key, a binary string. */
   readonly name: string;
-  /** The part of a role or user that changes. It is printable, and never contains a password. */
+  /** The part of a role or user that changes, or a remark on a key. It is printable, and has no password. */
   readonly detail?: string;
 }
 
@@ -49,20 +51,54 @@ export async function planAccounts(
 ): Promise<AccountChange[]> {
   const planner = new Planner(store, accounts, caller);
   for (const [name, { permissions }] of accounts.roles) await planner.role(name, permissions);
-  for (const [name, user] of accounts.users) await planner.user(name, user);
+
+  const states = await readUsers(store, accounts.users);
+  for (const [name, user] of accounts.users) await planner.user(name, user, states.get(name));
   for (const [name, location] of accounts.absent?.users ?? []) await planner.absentUser(name, location);
   for (const name of accounts.absent?.roles.keys() ?? []) await planner.absentRole(name);
+  return inSafeOrder(planner.changes, caller);
+}
 
-  // A new password ends the user's tokens, so the caller's is the very last change.
-  const { grants, revocations, passwords } = planner;
-  const isCallers = ({ name }: Change): number => Number(name === caller);
-  return [...grants, ...revocations, ...passwords.sort((a, b) => isCallers(a) - isCallers(b))];
+/** Sorts changes as `planAccounts` does. Those of one stage keep their order. */
+export function inSafeOrder(changes: readonly AccountChange[], caller: string | undefined): AccountChange[] {
+  const stageOf = ({ action, kind, name }: Change): number => {
+    // A new password ends the user's tokens, so the caller's is the very last change.
+    const isPassword = kind === "user" && action === "update";
+    if (isPassword) return name === caller ? 3 : 2;
+    return action === "delete" ? 1 : 0;
+  };
+  return changes.toSorted((a, b) => stageOf(a) - stageOf(b));
+}
+
+interface UserState {
+  readonly roles: readonly string[];
+  /** Undefined if the files say nothing about the password. */
+  readonly password: PasswordState | undefined;
+}
+
+/** Each check of a password costs the server a hash. A few at once use several of its cores. */
+const passwordChecksMax = 4;
+
+/** Returns the states of the users that exist. */
+async function readUsers(store: AccountStore, users: Accounts["users"]): Promise<Map<string, UserState>> {
+  const states = new Map<string, UserState>();
+  const unread = users.entries();
+  const readRemaining = async (): Promise<void> => {
+    for (const [name, { password }] of unread) {
+      const roles = await store.rolesOf(name);
+      if (roles === undefined) continue;
+
+      // Any password shows whether the user has one.
+      const state = password === undefined ? undefined : await store.checkPassword(name, password || "-");
+      states.set(name, { roles, password: state });
+    }
+  };
+  await Promise.all(Array.from({ length: passwordChecksMax }, readRemaining));
+  return states;
 }
 
 class Planner {
-  readonly grants: AccountChange[] = [];
-  readonly revocations: AccountChange[] = [];
-  readonly passwords: AccountChange[] = [];
+  readonly changes: AccountChange[] = [];
   readonly #store: AccountStore;
   readonly #caller: string | undefined;
   /** The roles that are known to exist once the plan is applied. The role root needs no definition. */
@@ -79,7 +115,7 @@ class Planner {
     const role = { kind: "role", name } as const;
     const current = await store.permissionsOf(name);
     if (current === undefined)
-      this.grants.push({ ...role, action: "create", apply: () => store.addRole(name) });
+      this.changes.push({ ...role, action: "create", apply: () => store.addRole(name) });
     if (name === rootName) return;
 
     for (const [range, permission] of wanted) {
@@ -87,7 +123,7 @@ class Planner {
       if (access === permission.access) continue;
 
       const grant = { ...role, detail: describePermission(permission) };
-      this.grants.push(
+      this.changes.push(
         access === undefined
           ? { ...grant, action: "create", apply: () => store.grantPermission(name, permission) }
           : { ...grant, action: "update", apply: () => changeAccess(store, name, permission) },
@@ -98,16 +134,16 @@ class Planner {
       if (wanted.has(range)) continue;
 
       const apply = () => store.revokePermission(name, permission);
-      this.revocations.push({ ...role, action: "delete", detail: describePermission(permission), apply });
+      this.changes.push({ ...role, action: "delete", detail: describePermission(permission), apply });
     }
   }
 
-  async user(name: string, user: User): Promise<void> {
-    const current = await this.#store.rolesOf(name);
+  async user(name: string, user: User, current: UserState | undefined): Promise<void> {
     if (current === undefined) this.#addUser(name, user);
-    else await this.#setPassword(name, user);
+    else this.#setPassword(name, user, current.password);
 
-    if (user.roles !== undefined) await this.#setRoles(name, user, new Set(current), new Set(user.roles));
+    if (user.roles !== undefined)
+      await this.#setRoles(name, user, new Set(current?.roles), new Set(user.roles));
   }
 
   async absentUser(name: string, location: SourceLocation): Promise<void> {
@@ -120,7 +156,7 @@ class Planner {
       throw invalid(location, name, "may own the token of this import, and cannot be absent: use --user");
     }
 
-    this.revocations.push({
+    this.changes.push({
       kind: "user",
       name,
       action: "delete",
@@ -130,7 +166,7 @@ class Planner {
 
   async absentRole(name: string): Promise<void> {
     if ((await this.#store.permissionsOf(name)) === undefined) return;
-    this.revocations.push({
+    this.changes.push({
       kind: "role",
       name,
       action: "delete",
@@ -142,7 +178,7 @@ class Planner {
     const { password } = user;
     if (password === undefined) throw invalid(user, name, "is new, expected a password or no-password: true");
 
-    this.grants.push({
+    this.changes.push({
       kind: "user",
       name,
       action: "create",
@@ -150,12 +186,10 @@ class Planner {
     });
   }
 
-  async #setPassword(name: string, user: User): Promise<void> {
+  #setPassword(name: string, user: User, state: PasswordState | undefined): void {
     const { password } = user;
     if (password === undefined) return;
 
-    // Any password shows whether the user has one.
-    const state = await this.#store.checkPassword(name, password || "-");
     if (password === false) {
       if (state === "none" || state === "unknown") return;
       throw invalid(user, name, "has a password, which would keep working: delete the user to remove it");
@@ -166,7 +200,7 @@ class Planner {
       throw invalid(user, name, "was created without a password: delete it to give it one");
 
     const apply = () => this.#store.setPassword(name, password);
-    this.passwords.push({ kind: "user", name, action: "update", detail: "password", apply });
+    this.changes.push({ kind: "user", name, action: "update", detail: "password", apply });
   }
 
   async #setRoles(name: string, user: User, current: Set<string>, wanted: Set<string>): Promise<void> {
@@ -179,12 +213,12 @@ class Planner {
         throw invalid(user, name, `has the role ${role}, expected one in the files or the cluster`);
 
       this.#knownRoles.add(role);
-      this.grants.push({ ...membership(role), action: "create", apply: () => store.grantRole(name, role) });
+      this.changes.push({ ...membership(role), action: "create", apply: () => store.grantRole(name, role) });
     }
 
     for (const role of current.difference(wanted)) {
       if (role === rootName) this.#checkMayLoseRoot(name, user);
-      this.revocations.push({
+      this.changes.push({
         ...membership(role),
         action: "delete",
         apply: () => store.revokeRole(name, role),

@@ -20,6 +20,8 @@ export interface KeyChange {
   readonly modRevision: bigint;
   /** Whether the key has a lease in the cluster, which it keeps. */
   readonly isLeased: boolean;
+  /** Set by `divide` for a value that fits into a request only without a transaction and its compare. */
+  readonly isPlainPut?: true;
 }
 
 export interface KeyPlan {

@@ -1,5 +1,5 @@
 /** Writes the changes of keys in transactions that compare the revisions of the plan. */
-import { range, txn } from "../../client/methods/kv.ts";
+import { put, txn } from "../../client/methods/kv.ts";
 import { withRepeatable } from "../../client/methods/method.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { displayKey } from "../../lib/binary-text.ts";
@@ -26,12 +26,16 @@ export function transactionOf(batch: Batch) {
 }
 
 function operationOf(change: KeyChange, key: Uint8Array) {
-  const { wanted, isLeased } = change;
-  if (wanted === undefined) return { request_delete_range: { key } };
+  return change.wanted === undefined
+    ? { request_delete_range: { key } }
+    : { request_put: putOf(change, key) };
+}
 
+/** `change` must be a write. */
+export function putOf(change: KeyChange, key: Uint8Array = fromBinaryKey(change.key)) {
   // Naming a key's own lease would require permission to write all keys of that lease.
-  const value = fromBinaryKey(wanted.value);
-  return { request_put: { key, value, lease: newLeaseOf(change) ?? 0n, ignore_lease: isLeased } };
+  const value = fromBinaryKey(change.wanted!.value);
+  return { key, value, lease: newLeaseOf(change) ?? 0n, ignore_lease: change.isLeased };
 }
 
 /** Another client has changed a key of a transaction. */
@@ -45,22 +49,51 @@ export class ConflictError extends Error {
   }
 }
 
-/** @throws ConflictError, or the error of a call. */
+/**
+ * A key that already is as wanted is no conflict: another client has made the same change, or an attempt
+ * whose response was lost.
+ * @throws ConflictError, or the error of a call.
+ */
 export async function writeBatch(connection: ClusterConnection, batch: Batch): Promise<void> {
-  const { succeeded } = await connection.call(guardedTxn, transactionOf(batch));
-  if (succeeded) return;
+  if (batch[0]?.isPlainPut) return putPlainly(connection, batch[0]);
 
-  // The change may be this transaction itself, from an attempt whose response was lost.
-  const states = [];
-  for (const { key, wanted, modRevision } of batch) {
-    const [now] = (await connection.call(range, { key: fromBinaryKey(key) })).kvs;
-    const isAsWanted = wanted?.value === (now && toBinaryKey(now.value));
-    states.push({ key, isAsWanted, hasChanged: (now?.mod_revision ?? 0n) !== modRevision });
+  for (let pending = batch; pending.length > 0;) {
+    const { succeeded } = await connection.call(guardedTxn, transactionOf(pending));
+    if (succeeded) return;
+
+    // Without progress, a key has been created and deleted again, which could go on for ever.
+    const rest = await stillPending(connection, pending);
+    if (rest.length === pending.length) throw new ConflictError(rest[0]!.key, false);
+    pending = rest;
   }
-  if (states.every(({ isAsWanted }) => isAsWanted)) return;
+}
 
-  const changed = states.filter(({ hasChanged }) => hasChanged);
-  const culprit = changed.find(({ isAsWanted }) => !isAsWanted) ?? changed[0] ?? states[0]!;
-  const mayBeApplied = changed.length === batch.length && changed.some(({ isAsWanted }) => isAsWanted);
-  throw new ConflictError(culprit.key, mayBeApplied);
+/** The read only shortens the time in which another client's write would be lost. */
+async function putPlainly(connection: ClusterConnection, change: KeyChange): Promise<void> {
+  const pending = await stillPending(connection, [change]);
+  if (pending.length > 0) await connection.call(put, putOf(change));
+}
+
+/**
+ * Returns the changes that the cluster lacks.
+ * @throws ConflictError if a key differs from both the plan and the file.
+ */
+async function stillPending(connection: ClusterConnection, batch: Batch): Promise<Batch> {
+  const success = batch.map(({ key, wanted }) => ({
+    request_range: { key: fromBinaryKey(key), keys_only: wanted === undefined },
+  }));
+  const { responses } = await connection.call(guardedTxn, { success });
+
+  const states = batch.map((change, at) => {
+    const [now] = responses[at]!.response_range!.kvs;
+    const isAsWanted = change.wanted?.value === (now && toBinaryKey(now.value));
+    return { change, isAsWanted, hasChanged: (now?.mod_revision ?? 0n) !== change.modRevision };
+  });
+
+  const pending = states.filter(({ isAsWanted }) => !isAsWanted);
+  const culprit = pending.find(({ hasChanged }) => hasChanged);
+  if (culprit === undefined) return pending.map(({ change }) => change);
+
+  const mayBeApplied = pending.length < batch.length && states.every(({ hasChanged }) => hasChanged);
+  throw new ConflictError(culprit.change.key, mayBeApplied);
 }

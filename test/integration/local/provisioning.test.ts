@@ -42,6 +42,22 @@ describe("etclite run", { timeout: 600_000 }, () => {
     assert.match(second.stderr, /the keys of the seed were not written.*etclite ctl import site\.yml -\n/);
   });
 
+  it("deletes the users and roles that a later seed says are absent", async () => {
+    write("absent.yml", "roles: {r: {absent: true}}\nusers: {app: {absent: true}}\n");
+    await run("--seed site.yml --data-dir left", "true", { P: "p" });
+
+    const { stdout, stderr } = await run(
+      "--seed absent.yml --data-dir left --user root:p",
+      "ctl user list; ctl role list",
+    );
+    assert.doesNotMatch(stdout, /^(app|r)$/m);
+    assert.match(stdout, /^root$/m, stderr);
+    assert.match(
+      (await run("--seed absent.yml --user app:p", "true")).stderr,
+      /app is defined, but it is absent/,
+    );
+  });
+
   it("takes a seed's password from --user, and keeps its roles", async () => {
     const script = "echo $ETCDCTL_USER; ctl put /a 2 2>&1 | grep -c denied";
     const { stdout, stderr } = await run("--seed site.yml --user app:flag", script, { P: "file" });

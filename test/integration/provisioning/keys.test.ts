@@ -4,9 +4,12 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import type { Cluster } from "../../framework/cluster/cluster.ts";
 import { Random } from "../../framework/random.ts";
+import { scratchDir } from "../../framework/scratch.ts";
 import { cleanEnvironment } from "../../framework/server-process.ts";
 import { sourceCommand } from "../../framework/source-server.ts";
 import { Ctl, entries, inputOf, startCluster, timeout } from "./site.ts";
@@ -143,8 +146,30 @@ describe("keys in a file", { timeout }, () => {
     assert.equal(await ctl.run("get /c/00200 --print-value-only"), "theirs\n");
     assert.equal(await ctl.run("get /c/stale --print-value-only"), "1\n");
 
-    assert.match(await ctl.import(input, "--prune /c/"), /- key \/c\/stale\n.* in 2 batches, not atomically/);
+    assert.match(await ctl.import(input, "--prune /c/"), /- key \/c\/stale\n.* in 3 batches, not atomically/);
     assert.deepEqual(JSON.parse(await ctl.run("export /c/")), JSON.parse(input));
+  });
+
+  it("are no conflict if another client has made the same change", async () => {
+    await ctl.import(entries("/s/old", 2));
+    const keys = entries("/s/", 200);
+    let isFirst = true;
+    const onOut = (): void => {
+      if (isFirst) for (const line of ["put /s/00150 v", "del /s/old00000"]) ctl.runBlocking(line);
+      isFirst = false;
+    };
+    await ctl.run("import - --prune /s/", { input: inputOf(keys), onOut });
+    assert.deepEqual(JSON.parse(await ctl.run("export /s/")), keys);
+  });
+
+  it("are all written although a key to prune has changed", async () => {
+    await ctl.run("put /busy/old 1");
+    const onOut = (): void => ctl.runBlocking("put /busy/old 2");
+    const { err } = await ctl.try("import - --prune /busy/", {
+      input: inputOf(entries("/busy/", 130)),
+      onOut,
+    });
+    assert.match(err, /has changed the key \/busy\/old .* Applied 130 of 131 changes/);
   });
 
   it("do not prune a key that has got a lease since the plan", async () => {
@@ -239,6 +264,75 @@ describe("an import", { timeout }, () => {
       await ctl.refuses(entries("/e/", 1, "x".repeat(4096)), "", /--max-request-bytes/);
     }));
 
+  it("writes a value that fits only into a plain put, and says that it was not compared", () =>
+    withCluster(1, ["--max-request-bytes=4096"], async (ctl) => {
+      const keys = [...entries(`/${"k".repeat(200)}`, 2, "x".repeat(3800)), ...entries("/small/", 2)];
+      const out = await ctl.import(keys);
+      assert.deepEqual(out.match(/\d: not compared/g), ["0: not compared", "1: not compared"]);
+      assert.deepEqual(JSON.parse(await ctl.run("export")), keys);
+
+      const changed = keys.map(({ key, value }) => ({ key, value: value.toUpperCase() }));
+      const onOut = (): void => ctl.runBlocking(`put ${keys[0].key} theirs`);
+      assert.match(
+        (await ctl.try("import -", { input: inputOf(changed), onOut })).err,
+        /another client has changed/,
+      );
+    }));
+
+  it("gives the same result when several run at once", () =>
+    withCluster(1, [], async (ctl) => {
+      await ctl.import({ roles: { root: [] }, users: { root: { password: "top", roles: ["root"] } } });
+      await ctl.run("auth enable");
+      const root = ctl.with("--user=root:top");
+
+      for (const version of ["a", "b"]) {
+        const names = ["1", "2", "3"];
+        const file = {
+          keys: entries(`/r/${version}`, 300),
+          roles: Object.fromEntries(names.map((name) => [name, [`read:/${version}/`]])),
+          users: Object.fromEntries(names.map((name) => [name, { password: version, roles: [name] }])),
+        };
+        await Promise.all(names.map(() => root.import(file, "--prune /r/")));
+        assert.match(
+          await root.import(file, "--prune /r/"),
+          /^Keys: 0 created, 0 updated, 0 deleted, 300 unchanged\.\n$/,
+        );
+      }
+    }));
+
+  it("plans a role or a user again that another client has changed first", () =>
+    withCluster(1, [], async (ctl) => {
+      await ctl.import({
+        roles: { kept: ["read:/old/"], gone: [] },
+        users: { root: { password: "top", roles: ["root"] }, old: { password: "p", roles: ["kept"] } },
+      });
+      const file = {
+        keys: { a: "1" },
+        roles: { kept: [], new: ["read:/new/"], gone: { absent: true } },
+        users: { old: { roles: [] }, new: { password: "mine", roles: ["new"] } },
+      };
+      const theirs = {
+        roles: { kept: [], new: ["write:/theirs/"], gone: { absent: true } },
+        users: { old: { roles: [] }, new: { password: "theirs", roles: ["kept"] } },
+      };
+      const path = join(scratchDir("theirs"), "theirs.json");
+      writeFileSync(path, inputOf(theirs));
+
+      let isFirst = true;
+      const onOut = (): void => {
+        if (isFirst) ctl.runBlocking(`import ${path}`);
+        isFirst = false;
+      };
+      assert.match(
+        await ctl.run("import -", { input: inputOf(file), onOut }),
+        /^\+ key a\n\+ role new: read:.*\n\+ user new: role new\n- user new: role kept\n- role new: write:.*\n~ user new: password\nKeys/,
+      );
+
+      await ctl.run("auth enable");
+      await ctl.with("--user=new:mine").run("get /new/a");
+      assert.doesNotMatch(await ctl.with("--user=root:top").import(file), /Roles/);
+    }));
+
   it("raises no alarm in a dry run that exceeds the quota", () =>
     withCluster(1, ["--quota-backend-bytes=1000000"], async (ctl) => {
       assert.match(await ctl.import(entries("/a/", 3, "x".repeat(1_200_000)), "--dry-run"), /3 created/);
@@ -251,6 +345,23 @@ describe("an import", { timeout }, () => {
       assert.match(await ctl.import(entries("/a/", 1000, "x".repeat(3000))), /in one transaction/);
       assert.equal(await ctl.revision(), start + 1);
       assert.match(await ctl.import(entries("/b/", 1001)), /in 2 batches/);
+    }));
+
+  it("and an export avoid a frozen member", () =>
+    withCluster(3, [], async (ctl, cluster) => {
+      const leader = await cluster.waitForLeader();
+      const follower = cluster.members.find((member) => member !== leader);
+      const onOut = (): void => follower.signal("SIGSTOP");
+
+      // Neither a timeout nor a periodic ping ends the wait for that member.
+      const patient = ctl.with("--command-timeout=1h", "--keepalive-time=1h", "--keepalive-timeout=3s");
+      const keys = entries("/f/", 1280);
+      assert.match(await patient.run("import -", { input: inputOf(keys), onOut }), /1280 created/);
+
+      follower.signal("SIGCONT");
+      await cluster.ready();
+      assert.deepEqual(JSON.parse(await patient.run("export /f/", { onOut })), keys);
+      follower.signal("SIGCONT");
     }));
 
   it("and an export continue when the leader is killed", () =>

@@ -3,7 +3,7 @@ import { roleList, userList } from "../../../client/methods/auth.ts";
 import { messageOf } from "../../../lib/caught.ts";
 import { printableJson } from "../../../lib/printable.ts";
 import { progressBar } from "../../../lib/progress-bar.ts";
-import { ClusterConnection } from "../../../provision/cluster/connection.ts";
+import { avoidingFrozenMembers, ClusterConnection } from "../../../provision/cluster/connection.ts";
 import { prefixRange, readRange } from "../../../provision/cluster/read-range.ts";
 import { remoteAccounts } from "../../../provision/cluster/remote-accounts.ts";
 import { fileLine } from "../../../provision/file/key-list.ts";
@@ -19,7 +19,7 @@ export async function exportKeys(call: CtlCall): Promise<undefined> {
   if (args.length > 1) badArguments("export takes at most one prefix");
   if (flags.int("rev") < 0n) badArguments("--rev must not be negative");
 
-  const client = await call.client();
+  const client = await call.connect(avoidingFrozenMembers(await call.clientOptions()));
   try {
     call.checkFormatIsSimpleOrJson();
     const connection = new ClusterConnection(client, flags.durationMs("command-timeout"));

@@ -9,17 +9,19 @@ import { messageOf } from "../../../lib/caught.ts";
 import { printableMessage } from "../../../lib/printable.ts";
 import { type ProgressBar, progressBar } from "../../../lib/progress-bar.ts";
 import { MiB } from "../../../lib/scales.ts";
+import { AccountQueue } from "../../../provision/cluster/account-queue.ts";
 import { divide, findDenied } from "../../../provision/cluster/batches.ts";
-import { ClusterConnection } from "../../../provision/cluster/connection.ts";
-import { type AccountChange, type Change, planAccounts } from "../../../provision/cluster/plan-accounts.ts";
+import { avoidingFrozenMembers, ClusterConnection } from "../../../provision/cluster/connection.ts";
+import { type Change, planAccounts } from "../../../provision/cluster/plan-accounts.ts";
 import { type KeyChange, type KeyPlan, planKeys } from "../../../provision/cluster/plan-keys.ts";
 import {
   type AccountNames,
   onlyInCluster,
   remoteAccounts,
 } from "../../../provision/cluster/remote-accounts.ts";
-import { ConflictError, writeBatch } from "../../../provision/cluster/transactions.ts";
+import { type Batch, ConflictError, writeBatch } from "../../../provision/cluster/transactions.ts";
 import type { Content } from "../../../provision/file/content.ts";
+import { FileError } from "../../../provision/file/node.ts";
 import { readFiles } from "../../../provision/file/read-files.ts";
 import { ignoreBrokenPipes } from "../../../runtime/process/stdio.ts";
 import type { SpareMemory } from "../../../runtime/spare-memory.ts";
@@ -37,16 +39,15 @@ const pageGarbageBytes = 8 * MiB;
 
 /** Changes that are applied together or not at all. */
 interface Step {
-  readonly changeCount: number;
-  /** A function, so that the descriptions of all steps are never in memory together. */
-  describe(): readonly Change[];
-  apply(): Promise<unknown>;
+  readonly changes: readonly Change[];
+  /** Resolves to false if the step has turned out to be unnecessary. */
+  apply(): Promise<boolean>;
 }
 
 interface Plan {
   readonly keys: KeyPlan;
-  readonly transactionCount: number;
-  readonly steps: readonly Step[];
+  readonly batches: readonly Batch[];
+  readonly accounts: AccountQueue;
   /** Undefined if the files have no accounts, or the user may not list them. */
   readonly onlyInCluster: AccountNames | undefined;
   /** Set if the user may read the keys, which is enough to show the plan, but may not write them. */
@@ -73,12 +74,12 @@ export async function importFiles(call: CtlCall): Promise<undefined> {
   checkPrefixes(content, prefixes);
 
   ignoreBrokenPipes();
-  const client = await call.connect({ maxSendBytes: messageBytesMax, ...options });
+  const client = await call.connect({ maxSendBytes: messageBytesMax, ...avoidingFrozenMembers(options) });
   const bar = progressBar(io, "Importing:");
   try {
     const connection = new ClusterConnection(client, flags.durationMs("command-timeout"));
     const plan = await orExit(makePlan(connection, content, prefixes, options, bar, memory));
-    await carryOut(call, plan, bar, client.closed);
+    await carryOut(call, connection, plan, bar, client.closed);
   } finally {
     bar.end();
     client.close();
@@ -112,80 +113,92 @@ async function makePlan(
   const keys = await planKeys(connection, content.keys, prefixes, onProgress, memory.bytes());
   const batches = await divide(connection, keys.changes);
 
-  const steps = [
-    ...batches.map((batch) => ({
-      changeCount: batch.length,
-      describe: () => batch.map(changeOf),
-      apply: () => writeBatch(connection, batch),
-    })),
-    ...accounts.changes.map((change) => ({ changeCount: 1, describe: () => [change], apply: change.apply })),
-  ];
-  return {
-    keys,
-    transactionCount: batches.length,
-    steps,
-    onlyInCluster: accounts.onlyInCluster,
-    denied: await findDenied(connection, keys.changes),
-  };
+  return { keys, batches, ...accounts, denied: await findDenied(connection, keys.changes) };
 }
 
 async function accountPlan(
   connection: ClusterConnection,
   content: Content,
   options: ClientOptions,
-): Promise<{ changes: AccountChange[]; onlyInCluster?: AccountNames }> {
-  if (content.absent === undefined) return { changes: [] };
+): Promise<Pick<Plan, "accounts" | "onlyInCluster">> {
+  const store = remoteAccounts(connection);
+  const hasAccounts = content.absent !== undefined;
+  const caller = hasAccounts ? callerName(options) : "";
 
-  let changes: AccountChange[] | undefined;
+  let accounts: AccountQueue | undefined;
   try {
-    changes = await planAccounts(remoteAccounts(connection), content, callerName(options));
+    accounts = new AccountQueue(store, content, caller, await planAccounts(store, content, caller));
 
     // Any user may read its own roles. Only those who may also change them get these lists.
-    return { changes, onlyInCluster: await onlyInCluster(connection, content) };
+    return { accounts, onlyInCluster: hasAccounts ? await onlyInCluster(connection, content) : undefined };
   } catch (error) {
     if (!hasReason(error, "permissionDenied")) throw error;
-    if (changes?.length === 0) return { changes };
+    if (accounts?.count === 0) return { accounts, onlyInCluster: undefined };
     throw new Error(`${messageOf(error)}: importing roles and users requires the role root`);
   }
 }
 
-function changeOf({ key, wanted, modRevision }: KeyChange): Change {
-  const write = modRevision === 0n ? "create" : "update";
-  return { action: wanted === undefined ? "delete" : write, kind: "key", name: key };
+/** A generator, so that the descriptions of all steps are never in memory together. */
+function* stepsOf(connection: ClusterConnection, { batches, accounts }: Plan): Generator<Step> {
+  for (const batch of batches) {
+    yield { changes: batch.map(changeOf), apply: () => writeBatch(connection, batch).then(() => true) };
+  }
+
+  for (let change = accounts.take(); change !== undefined; change = accounts.take()) {
+    const taken = change;
+    yield { changes: [taken], apply: () => accounts.apply(taken) };
+  }
 }
 
-async function carryOut(call: CtlCall, plan: Plan, bar: ProgressBar, done: AbortSignal): Promise<void> {
-  const { steps, denied } = plan;
+function changeOf({ key, wanted, modRevision, isPlainPut }: KeyChange): Change {
+  const write = modRevision === 0n ? "create" : "update";
+  const change = { action: wanted === undefined ? "delete" : write, kind: "key", name: key } as const;
+  return isPlainPut
+    ? { ...change, detail: "not compared, because it is too large for a transaction" }
+    : change;
+}
+
+async function carryOut(
+  call: CtlCall,
+  connection: ClusterConnection,
+  plan: Plan,
+  bar: ProgressBar,
+  done: AbortSignal,
+): Promise<void> {
+  const { keys, batches, accounts, denied } = plan;
   const isDryRun = call.flags.bool("dry-run");
   if (denied && !isDryRun) throw new Exit(ExitCode.error, denied.message);
 
-  const report = new ImportReport(call.io, { ...plan, isDryRun, isJson: call.format === "json" });
-  const total = steps.reduce((sum, { changeCount }) => sum + changeCount, 0);
+  const report = new ImportReport(call.io, {
+    ...plan,
+    transactionCount: batches.length,
+    isDryRun,
+    isJson: call.format === "json",
+  });
+  const total = (): number => keys.changes.length + accounts.count;
   let applied = 0;
   const stop = (status: number, cause: string, uncertain: readonly Change[] = []): never => {
     bar.end();
     report.endEarly(uncertain);
     const further = uncertain.length > 0 ? `, and possibly the next ${uncertain.length}` : "";
-    const state = `Applied ${applied} of ${total} changes${further}`;
+    const state = `Applied ${applied} of ${total()} changes${further}`;
     throw new Exit(status, `${cause}. ${state}. Run the command again to complete the import`);
   };
 
   // A step that has been sent is awaited, so that its outcome is known.
   const interrupted = untilSignal(done);
-  for (const { describe, apply } of steps) {
+  for (const { changes, apply } of stepsOf(connection, plan)) {
     if (interrupted.aborted) stop(ExitCode.interrupted, "interrupted");
 
-    const changes = describe();
-    try {
-      if (!isDryRun) await apply();
-    } catch (error) {
+    const fail = (error: unknown): never =>
       stop(ExitCode.error, messageOf(error), isRejection(error) ? [] : changes);
-    }
+    const isApplied = isDryRun || (await apply().catch(fail));
+    if (!isApplied) continue;
 
     applied += changes.length;
     if (call.io.screen) bar.end();
     report.add(changes);
-    bar.at(applied, total, "writing");
+    bar.at(applied, total(), "writing");
   }
 
   bar.end();
@@ -203,6 +216,7 @@ const rejectionCodes: readonly GrpcCode[] = [
 
 /** Whether the server has answered that it did not apply the step. */
 function isRejection(error: unknown): boolean {
+  if (error instanceof FileError) return true;
   if (error instanceof ConflictError) return !error.mayBeApplied;
   return error instanceof ClientError && rejectionCodes.includes(error.code);
 }

@@ -122,6 +122,6 @@ function lineOf({ action, kind, name, detail }: Change): string {
 function jsonOf({ action, kind, name, detail }: Change): unknown {
   const text = kind === "key" ? textOf(name) : name;
   return text === undefined
-    ? { action, kind, name: toBase64(name), encoding: "base64" }
+    ? { action, kind, name: toBase64(name), encoding: "base64", detail }
     : { action, kind, name: text, detail };
 }
