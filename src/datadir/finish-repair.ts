@@ -6,11 +6,14 @@ import type { Inventory } from "./inventory.ts";
 import { names } from "./layout.ts";
 import { restoreGuard } from "./restore-guard.ts";
 import { freeQuarantineName } from "./set-aside.ts";
+import { abandonSnapshotsAfter } from "./stop-snapshot-file.ts";
 
-/** Commits the repair whose complete and durable database is in `dir`. */
-export async function commitRepair({ member, stores }: Inventory, dir: string): Promise<void> {
+/** Commits the repair whose durable database is in `dir`, and has the entries up to `lastIndex`. */
+export async function commitRepair(found: Inventory, dir: string, lastIndex: number): Promise<void> {
+  const { dataDir, log, member, stores } = found;
   // A member does not need that file. Its next start tries again, and reports a failure.
   await restoreGuard(member).catch(() => {});
+  await abandonSnapshotsAfter({ dataDir, walDir: log }, lastIndex);
   return rename(dir, join(stores, names.repaired), stores);
 }
 

@@ -38,6 +38,7 @@ import { planStart, type StartStep, walUserOf } from "./plan-start.ts";
 import { restoreGuard } from "./restore-guard.ts";
 import { convertToRaft, writeMarker } from "./shared-log-marker.ts";
 import { abandonAutomaticRestore, finishPublishedOperation, rejectIncomplete } from "./staging.ts";
+import { abandonSnapshotsAfter, findOwnSnapshot } from "./stop-snapshot-file.ts";
 import { bindWal, claimDirs, lockWalDir } from "./wal-binding.ts";
 import type { WhileChecking } from "./watch-check.ts";
 
@@ -206,10 +207,14 @@ async function openLocked(
         if (paths.log !== walDirIn(memberDir)) await markAsMember(memberDir);
         const opened = await whileWorking(logger, "reading the WAL", () => openWal(walOptions, from));
         if (!hasLog) await createGuardOrWarn(memberDir, logger);
-        await bindOrWarn(paths, walUserOf(config), logger).catch(async (error) => {
+        try {
+          await bindOrWarn(paths, walUserOf(config), logger);
+          const lastIndex = Math.max(opened.contents.lastIndex, stores.current.position.appliedIndex);
+          await abandonSnapshotsAfter({ dataDir: dir, walDir: paths.log }, lastIndex);
+        } catch (error) {
           await opened.wal.close();
           throw error;
-        });
+        }
         return opened;
       },
       replaced: claim.replaced,
@@ -521,14 +526,13 @@ async function restoreGuardOrWarn(
     const dir = await restoreGuard(member, isCorrupt ? undefined : { storeId, position });
     if (dir === undefined) return undefined;
 
-    const { findOwnSnapshot } = await import("./stop-snapshot-file.ts");
     const own = await findOwnSnapshot({ dataDir, walDir: log }).catch(() => undefined);
     const isOwn = own !== undefined && dirname(own.path) === dir;
     if (isOwn && (isCorrupt || own.position.appliedIndex > position.appliedIndex)) {
       const state = isCorrupt ? "is corrupt" : "lacks some of its writes";
       logger.at("datadir").warn(`kept the snapshot of the last stop, because the database ${state}`, {
         path: own.path,
-        action: "keep it until the member has recovered: a single member can rebuild its database from it",
+        action: "keep it until `etclite ctl status` lists no problem: a single member may need its keys",
       });
       return undefined;
     }

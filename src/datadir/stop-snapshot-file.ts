@@ -18,29 +18,60 @@ export interface OwnSnapshot {
   readonly position: DataIdentity["position"];
 }
 
+/** The name of a snapshot that has been set aside, and whose last writes the member has gone on without. */
+const abandonedName = "db.ahead";
+
 /**
  * Returns the latest snapshot with the ID of this store: in `member/snap/db`, or where a start has moved it
  * aside. It reads only the headers.
  */
-export async function findOwnSnapshot({ dataDir, walDir }: MemberDirs): Promise<OwnSnapshot | undefined> {
+export async function findOwnSnapshot(dirs: MemberDirs): Promise<OwnSnapshot | undefined> {
+  const member = memberDirOf(dirs.dataDir);
+  const path = databaseIn(member);
+  return (await ownAmong([path, ...(await pathsAside(member, basename(path)))], dirs))[0];
+}
+
+/**
+ * Call before a member continues after entry `index`. Its new entries will have the indexes and terms of any
+ * lost ones, so the WAL would seem to continue a snapshot that has those. Only renames such snapshots.
+ */
+export async function abandonSnapshotsAfter(dirs: MemberDirs, index: number): Promise<void> {
+  const member = memberDirOf(dirs.dataDir);
+  const paths = await pathsAside(member, basename(databaseIn(member)));
+  for (const { path, position } of await ownAmong(paths, dirs)) {
+    if (position.appliedIndex <= index) continue;
+
+    await nodeDisk.rename(path, join(dirname(path), abandonedName));
+    await nodeDisk.syncDir(dirname(path));
+  }
+}
+
+/** Returns those that `abandonSnapshotsAfter` has renamed, the latest first. */
+export async function findAbandonedSnapshots(dirs: MemberDirs): Promise<OwnSnapshot[]> {
+  return ownAmong(await pathsAside(memberDirOf(dirs.dataDir), abandonedName), dirs);
+}
+
+async function pathsAside(member: string, name: string): Promise<string[]> {
+  const entries = await listIfExists(snapDirIn(member));
+  const quarantines = entries.filter((entry) => entry.startsWith(quarantinePrefix));
+  return quarantines.map((quarantine) => join(snapDirIn(member), quarantine, name));
+}
+
+/** The latest is first. */
+async function ownAmong(paths: readonly string[], { dataDir, walDir }: MemberDirs): Promise<OwnSnapshot[]> {
+  if (paths.length === 0) return [];
+
   // The disk may have lost one of the two copies of the ID.
   const binding = await readBinding(await resolveDataPaths(dataDir, walDir));
   const storeId = (binding.walId ?? binding.storeId)?.trim();
-  if (storeId === undefined) return undefined;
+  if (storeId === undefined) return [];
 
   const own: OwnSnapshot[] = [];
-  for (const path of await snapshotPathsIn(memberDirOf(dataDir))) {
+  for (const path of paths) {
     const identity = await readIdentity(path);
     if (identity?.storeId === storeId) own.push({ path, position: identity.position });
   }
-  return own.sort((a, b) => b.position.appliedIndex - a.position.appliedIndex)[0];
-}
-
-async function snapshotPathsIn(member: string): Promise<string[]> {
-  const path = databaseIn(member);
-  const entries = await listIfExists(snapDirIn(member));
-  const quarantines = entries.filter((name) => name.startsWith(quarantinePrefix));
-  return [path, ...quarantines.map((name) => join(dirname(path), name, basename(path)))];
+  return own.sort((a, b) => b.position.appliedIndex - a.position.appliedIndex);
 }
 
 /** A file that will stay unreadable must not keep a member from its other copies. */

@@ -6,6 +6,7 @@ import { KilledRepairs } from "../datadir/killed-repairs.ts";
 import { dirsOf, storesDirOf } from "../datadir/layout.ts";
 import type { DataDir } from "../datadir/open-data.ts";
 import { listRepairs } from "../datadir/repair-records.ts";
+import { findAbandonedSnapshots, findOwnSnapshot } from "../datadir/stop-snapshot-file.ts";
 import type { Fault } from "../lib/problems.ts";
 import { policyOf } from "../recovery/policy.ts";
 import { walExtentOf } from "../recovery/rebuild/wal-extent.ts";
@@ -28,10 +29,7 @@ export function repairEnvironmentOf(
     return requireSpaceForRepair(dirsOf(config), bytes);
   };
   const backupEnd = async () => (await import("./base-sources.ts")).backupEndOf(config);
-  const snapshotEnd = async () => {
-    const { findOwnSnapshot } = await import("../datadir/stop-snapshot-file.ts");
-    return (await findOwnSnapshot(dirsOf(config)))?.position.appliedIndex ?? 0;
-  };
+  const snapshotEnd = async () => (await findOwnSnapshot(dirsOf(config)))?.position.appliedIndex ?? 0;
 
   return {
     walExtent: () => walExtentOf({ disk: nodeDisk, dir: walDir, clock: systemClock }),
@@ -53,16 +51,34 @@ export async function repairFaults(storesDir: string): Promise<() => Fault[]> {
     subject: quarantine,
     text: `has repaired its database; the old files are in member/snap/etclite/${basename(quarantine)}`,
   });
-  const isKept = (quarantine: string) => {
-    try {
-      return existsBlocking(quarantine);
-    } catch {
-      return true;
-    }
-  };
   return () =>
     repairs
       .map(({ quarantine }) => quarantine)
       .filter(isKept)
       .map(faultOf);
+}
+
+/**
+ * Returns a source of problems, which lists each snapshot with writes that a single member has lost, until
+ * that file is removed. Call it once the WAL is open.
+ */
+export async function lostWriteFaults(config: Config): Promise<() => Fault[]> {
+  const snapshots = await findAbandonedSnapshots(dirsOf(config));
+  return () =>
+    snapshots
+      .filter(({ path }) => isKept(path))
+      .map(({ path, position }) => ({
+        kind: "data-loss",
+        subject: path,
+        text: `has lost writes that the snapshot of an earlier stop has, up to revision ${position.revision}: ${path}`,
+        remedy: "restore that file with `etclite utl snapshot restore`, or repeat those writes and delete it",
+      }));
+}
+
+function isKept(path: string): boolean {
+  try {
+    return existsBlocking(path);
+  } catch {
+    return true;
+  }
 }

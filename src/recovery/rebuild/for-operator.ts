@@ -40,7 +40,10 @@ export async function repairForOperator(given: OperatorOptions): Promise<RepairR
     if (step === undefined || step.action === "restore over") throw (repair as { error?: Error }).error;
 
     const outcome = await perform(step, options);
-    if ("report" in outcome) return outcome.report;
+    if ("report" in outcome) {
+      if (!hasPeers) await warnOfLaterSnapshot(outcome.report, options);
+      return outcome.report;
+    }
     tried = { ...tried, ...outcome };
   }
 }
@@ -68,6 +71,20 @@ async function considerSnapshot(
   throw new Error(
     `${repair.reason}. ${finding}. Restore it with \`etclite utl snapshot restore ${snapshot.path} --data-dir NEW-DIRECTORY\` ` +
       "and the member's flags, and start on that directory. To repair without it, move it out of the data directory",
+  );
+}
+
+/** A disk can lose the same writes from the database and from the WAL, which then agree. */
+async function warnOfLaterSnapshot(
+  { recoveredIndex }: RepairReport,
+  options: OperatorOptions,
+): Promise<void> {
+  const snapshot = await options.findSnapshot?.().catch(() => undefined);
+  if (snapshot === undefined || snapshot.position.appliedIndex <= recoveredIndex) return;
+
+  options.onWarning(
+    `${snapshot.path} is an intact snapshot of revision ${snapshot.position.revision}, with writes that the member had lost before. ` +
+      "To get them back, restore it with `etclite utl snapshot restore`",
   );
 }
 

@@ -73,8 +73,14 @@ export interface RepairSite {
   openOld(): Promise<OldDatabase>;
   /** Reads all of the old database. */
   checkOld(): Promise<CheckResult>;
-  /** Opens the old database, which must be intact, for `work`. `onBump` records a bump for the backup. */
-  updateOld<T>(work: (backend: Backend, onBump: BumpOptions["onBump"]) => Promise<T>): Promise<T>;
+  /**
+   * Opens the old database, which must be intact, for `work`, which keeps the entries up to `lastIndex`.
+   * `onBump` records a bump for the backup.
+   */
+  updateOld<T>(
+    lastIndex: RaftIndex,
+    work: (backend: Backend, onBump: BumpOptions["onBump"]) => Promise<T>,
+  ): Promise<T>;
   /** Runs `build`, which closes its backend, and makes the new database durable. */
   stage<T>(build: (staging: Staging) => Promise<T>): Promise<T>;
   /**

@@ -11,7 +11,12 @@ import { names } from "../../datadir/layout.ts";
 import type { LockedDataDir } from "../../datadir/offline/open-stopped.ts";
 import { recordRepair } from "../../datadir/repair-records.ts";
 import { restoreGuard } from "../../datadir/restore-guard.ts";
-import { findOwnSnapshot, moveSnapshot, type OwnSnapshot } from "../../datadir/stop-snapshot-file.ts";
+import {
+  abandonSnapshotsAfter,
+  findOwnSnapshot,
+  moveSnapshot,
+  type OwnSnapshot,
+} from "../../datadir/stop-snapshot-file.ts";
 import { noBytes } from "../../lib/bytes.ts";
 import { rm } from "../../runtime/disk/claimed-files.ts";
 import { confirmRead } from "../../runtime/disk/confirm-read.ts";
@@ -50,6 +55,7 @@ export async function withRepairSite<T>(
   await nodeDisk.makeDir(found.log);
   const files = { disk: readingUntil(signal, nodeDisk), dir: found.log, clock: systemClock };
   const dir = join(found.stores, names.repairing);
+  const dirs = { dataDir: found.dataDir, walDir: found.log };
   const { records } = await openCorruptionJournal(store);
   let check: Promise<CheckResult> | undefined;
 
@@ -63,7 +69,7 @@ export async function withRepairSite<T>(
       return confirmRead(() => Salvage.open(store, signal));
     },
     checkOld: () => (check ??= checkClosedStore(store, signal)),
-    async updateOld(work) {
+    async updateOld(lastIndex, work) {
       signal?.throwIfAborted();
       const backend = await openBackend({ kind: "sqlite", dir: store });
 
@@ -71,7 +77,12 @@ export async function withRepairSite<T>(
       await restoreGuard(found.member, { storeId: found.storeId, position: backend.position }).catch(
         () => {},
       );
-      return work(backend, (made) => recordBump(found.stores, made)).finally(() => backend.close());
+      try {
+        await abandonSnapshotsAfter(dirs, lastIndex);
+        return await work(backend, (made) => recordBump(found.stores, made));
+      } finally {
+        await backend.close();
+      }
     },
     stage: (build) => stage(found, dir, build, signal),
 
@@ -79,8 +90,8 @@ export async function withRepairSite<T>(
       if (bump !== undefined) await recordBump(found.stores, bump);
       // After a crash from here on, the next start completes the repair, and continues from the database if
       // the WAL is still the old one.
-      await commitRepair(found, dir);
-      const snapshot = await supersededSnapshot(found, report.recoveredIndex).catch(() => undefined);
+      await commitRepair(found, dir, report.recoveredIndex);
+      const snapshot = await supersededSnapshot(found).catch(() => undefined);
 
       // The old entries must not reach a new member or a backup: without the corruption journal, rejected
       // entries would succeed there.
@@ -110,19 +121,16 @@ export async function withRepairSite<T>(
 
 /**
  * Returns the member's snapshot if it has been set aside, and belongs with the files that this repair
- * replaces. One that has later entries, or is older than the WAL, may be someone's only backup.
+ * replaces. One that is older than the WAL may be someone's only backup.
  */
-async function supersededSnapshot(
-  found: Inventory,
-  recoveredIndex: number,
-): Promise<OwnSnapshot | undefined> {
+async function supersededSnapshot(found: Inventory): Promise<OwnSnapshot | undefined> {
   const snapshot = await findOwnSnapshot({ dataDir: found.dataDir, walDir: found.log });
   if (snapshot === undefined || snapshot.path === databaseIn(found.member)) return undefined;
 
   const { segments } = await listSegments(nodeDisk, found.log);
   const { appliedIndex } = snapshot.position;
   const isOlderThanWal = appliedIndex + 1 < (segments[0]?.firstIndex ?? 0);
-  return isOlderThanWal || appliedIndex > recoveredIndex ? undefined : snapshot;
+  return isOlderThanWal ? undefined : snapshot;
 }
 
 /** @throws Error if the data directory is the cache of a shared log. */

@@ -1,7 +1,12 @@
 /** The snapshot of the member's last clean stop as a base (recovery/rebuild/DESIGN.md). */
 
 import type { MemberDirs } from "../../datadir/layout.ts";
-import { findOwnSnapshot, type OwnSnapshot, withoutHeader } from "../../datadir/stop-snapshot-file.ts";
+import {
+  findAbandonedSnapshots,
+  findOwnSnapshot,
+  type OwnSnapshot,
+  withoutHeader,
+} from "../../datadir/stop-snapshot-file.ts";
 import type { Disk } from "../../lib/disk.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { isFileSystemCorrupt, systemErrorOf } from "../../lib/system-error.ts";
@@ -31,9 +36,9 @@ export async function snapshotSources(dirs: MemberDirs, signal?: AbortSignal): P
   return [{ name: "the snapshot of the last stop", fetch }];
 }
 
-/** Like `findOwnSnapshot`, but also verifies the file's checksum. */
+/** Like `findOwnSnapshot`, but verifies the file's checksum, and falls back on an abandoned one. */
 export async function findIntactSnapshot(dirs: MemberDirs): Promise<OwnSnapshot | undefined> {
-  const snapshot = await findOwnSnapshot(dirs);
+  const snapshot = (await findOwnSnapshot(dirs)) ?? (await findAbandonedSnapshots(dirs))[0];
   if (snapshot === undefined) return undefined;
 
   try {

@@ -48,7 +48,7 @@ export function truncateTail(site: RepairSite, tail: WalTail): Promise<RepairRep
   const { files } = site;
   const report = previewTruncation(tail);
 
-  return site.updateOld(async (backend, onBump) => {
+  return site.updateOld(tail.last.index, async (backend, onBump) => {
     // The data directory is not locked between two steps, in which an operator may have repaired it.
     if (backend.position.appliedIndex !== tail.after.appliedIndex)
       throw new Error("the database has changed since the WAL was read");

@@ -138,7 +138,7 @@ export class StoppedMember {
         return salvageOf(this.database, this.#given);
       },
       checkOld: async () => ({ kind: check }) as CheckResult,
-      updateOld: (work) => work(this.database!, async (made) => void this.bumps.push(made)),
+      updateOld: (_lastIndex, work) => work(this.database!, async (made) => void this.bumps.push(made)),
       stage: (build) => build({ createBackend, createPath: () => Promise.reject(new Error("no paths")) }),
       install: (change) => this.#install(change),
       ...this.overrides,

@@ -37,10 +37,12 @@ let member: ClusterMember;
 const database = () => databaseOf(member.dataDir);
 const snapshot = () => join(member.dataDir, "member", "snap", "db");
 
-function utl(...args: string[]) {
+function etclite(...args: string[]) {
   const { binary, leadingArgs = [] } = sourceCommand();
-  return exec(binary, [...leadingArgs, "utl", ...args]);
+  return exec(binary, [...leadingArgs, ...args]);
 }
+
+const utl = (...args: string[]) => etclite("utl", ...args);
 
 const repair = () => utl("repair", `--data-dir=${member.dataDir}`);
 
@@ -206,6 +208,58 @@ describe("the snapshot of a clean stop", { skip: process.platform === "win32" &&
     await assertRepairIgnores(/which the WAL does not have/);
   });
 
+  /** Leaves the member as before its last run, beside the snapshot of that run. */
+  async function loseLastRun(): Promise<void> {
+    await cluster.startAll();
+    await member.postPut("owner", "lost");
+    await member.postPut("only in the snapshot", "lost");
+    await member.stop();
+    const later = readFileSync(snapshot());
+
+    rmSync(member.dataDir, { recursive: true });
+    cpSync(image, member.dataDir, { recursive: true });
+    writeFileSync(snapshot(), later);
+  }
+
+  it(
+    "is no base once the member has reused the indexes and the term of its last writes",
+    options,
+    async () => {
+      await loseLastRun();
+      await cluster.startAll();
+      for (const value of ["second", "third", "kept"]) await member.postPut("owner", value);
+      assert.match(
+        (await etclite("ctl", "status", `--endpoints=${member.url}`)).stdout,
+        /has lost writes .*db\.ahead/,
+      );
+      await member.kill();
+
+      zeroHeader(database());
+      await assertRepairIgnores(/db\.ahead is an intact snapshot .* which the repair cannot use/);
+    },
+  );
+
+  it("with lost writes does not hide the snapshot of a later stop", options, async () => {
+    await loseLastRun();
+    await cluster.startAll();
+    await member.postPut("owner", "kept");
+    await member.stop();
+
+    zeroHeader(database());
+    await cluster.startMember(member);
+    await assertServes([...entries, ["owner", "kept"]]);
+  });
+
+  it("with lost writes is renamed before a corrupt tail is dropped", options, async () => {
+    await loseLastRun();
+    const segment = globSync(join(member.dataDir, "member", "wal", "**", "*.wal"))
+      .sort()
+      .at(-1);
+    corruptText(segment, "the last value");
+    await repair();
+    assert.equal(globSync(join(dirname(snapshot()), "lost-*", "db.ahead")).length, 1);
+  });
+
   it("stays where no repair deletes it if it has writes that the member lacks", options, async () => {
     await cluster.startAll();
     await member.postPut("later", "a later value");
@@ -215,9 +269,13 @@ describe("the snapshot of a clean stop", { skip: process.platform === "win32" &&
     rmSync(member.dataDir, { recursive: true });
     cpSync(image, member.dataDir, { recursive: true });
     writeFileSync(snapshot(), later);
-    for (let round = 0; round < 2; round++) assert.match((await repair()).stdout, /no data was lost/);
+    for (let round = 0; round < 2; round++) {
+      const { stdout, stderr } = await repair();
+      assert.match(stdout, /no data was lost/);
+      assert.match(stderr, /db\.ahead is an intact snapshot .* writes that the member had lost/);
+    }
 
-    const [kept] = globSync(join(dirname(snapshot()), "lost-*", "db"));
+    const [kept] = globSync(join(dirname(snapshot()), "lost-*", "db.ahead"));
     assert.ok(readFileSync(kept!).equals(later));
   });
 });

@@ -108,7 +108,7 @@ export async function withSimSite<T>(
     openOld: () => openOld(old, member.startError),
     checkOld: async () => checkImage(old),
 
-    async updateOld(work) {
+    async updateOld(_lastIndex, work) {
       const backend = await openDurableStore(old, delay);
       const onBump = async (made: RevisionBump) => {
         member.history = afterBump(member.history, made, newGenerationId());
