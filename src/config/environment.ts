@@ -7,6 +7,7 @@ import {
   intendedFlag,
   invalidValueMessage,
   mayIgnoreValue,
+  misspelledField,
   unappliedValue,
   unusedSetting,
 } from "./ignored-settings.ts";
@@ -181,6 +182,13 @@ function unknownVariables(env: Environment): Notice[] {
         ignored: { text: `${variable} has no effect: ${advice}`, setting: unusedSetting(flag, value) },
       };
     });
+}
+
+/** Reports the variables that misspell a setting of etclite's own. Beside a file, no others matter. */
+export function misspelledVariables(env: Environment): Notice[] {
+  const isMisspelling = ({ ignored }: Notice): boolean =>
+    ignored?.setting !== undefined && misspelledField(ignored.setting, () => false) !== undefined;
+  return unknownVariables(env).filter(isMisspelling);
 }
 
 function suggestionFor(name: string): string | undefined {

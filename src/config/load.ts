@@ -24,6 +24,7 @@ import {
   configFileVariable,
   type Environment,
   type FromEnvironment,
+  misspelledVariables,
   readEnvironment,
   ShadowedVariable,
   variablesInUse,
@@ -166,7 +167,11 @@ async function fromFile(
   const { readYamlSettings } = await import("./yaml-file.ts");
   const file = readYamlSettings(await readConfigFile(sources, configFile), configFile, { variables, uses });
   const unused = Object.fromEntries(Object.entries(env).filter(([name]) => !file.usedVariables.has(name)));
-  notices.push(...configFileNotices(configFile, line, unused), ...file.notices);
+  notices.push(
+    ...configFileNotices(configFile, line, unused),
+    ...misspelledVariables(unused),
+    ...file.notices,
+  );
 
   const { given, locations, isPartial } = file;
   const displaced = displacedSettings(line, unused);

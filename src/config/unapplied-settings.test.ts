@@ -53,6 +53,7 @@ describe("a member with data and an ignored protection", () => {
 
     const misspelled = await loadValid({ env: { ETCD_BACKUP_TO: "/b", ETCD_BACKUP_KEYFILE: "/k" } });
     assert.equal(misspelled.config.backupTo, "");
+    assert.equal((await beside(withBackup, [], { ETCD_BACKUP_KEYFILE: "/k" })).backupTo, "");
   });
 
   it("retains every recovery point", async () => {
@@ -78,6 +79,9 @@ describe("a member with data and an ignored protection", () => {
 
     const misspelled = await loadValid({ env: { ETCD_ENABLE_AUTHORISATION: "true" } });
     assert.equal(misspelled.config.awaitsAuthentication, true);
+    const besideFile = await beside("name: a", [], { ETCD_ENABLE_AUTHORISATION: "true" });
+    assert.equal(besideFile.awaitsAuthentication, true);
+    assert.throws(() => checkIgnoredSettings(besideFile), /did you mean ETCD_ENABLE_AUTHORIZATION/);
   });
 
   it("keeps the restriction of client names, and manual recovery", async () => {
