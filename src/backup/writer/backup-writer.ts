@@ -45,6 +45,8 @@ const takeoverMsMax = 30_000;
 const emptyPollsMax = 3;
 const emptyPollMs = 10_000;
 
+const noRecoveryPoint = "the backup has no confirmed recovery point yet";
+
 /**
  * Of `delayMs`, one poll passes before an entry is noticed, and two are left for its upload. Only a poll
  * announces, so the rest is rounded down.
@@ -83,6 +85,8 @@ export class BackupWriter {
   /** The entries up to this index do not wait for `--backup-delay`. */
   #overdueIndex = 0;
   #preparedToStop: Promise<void> | undefined;
+  /** Set if `prepareToStop` has given up, so that the lack of a recovery point is no longer temporary. */
+  #endsWithoutSnapshot = false;
   #isStopping = false;
   #hasStopped = false;
 
@@ -168,6 +172,7 @@ export class BackupWriter {
     const text = error
       ? `cannot back up to ${this.#deps.target.location}: ${error}`
       : this.#describeLag(latestMs);
+    if (this.#endsWithoutSnapshot) return [{ kind: "backup", text: error ? text : noRecoveryPoint }];
     return [{ kind: "backup", text, isUsualAtFirst: !error }, ...this.#housekeeper.faults];
   }
 
@@ -182,7 +187,7 @@ export class BackupWriter {
     const isLate = clock.wallMs() - latestMs > settings.delayMs + lateAfterMs;
     if (!isLate || this.#housekeeper.hasProblem) return undefined;
 
-    if (latestMs === 0) return "the backup has no confirmed recovery point yet";
+    if (latestMs === 0) return noRecoveryPoint;
     return `the backup lacks the writes since ${new Date(latestMs).toISOString()}`;
   }
 
@@ -250,6 +255,7 @@ export class BackupWriter {
       const isReachable = hasResponded || activity.hasResponded;
       const isOver = () => !isReachable || this.#failures.isBackingOff || this.#isStopping;
       await whileProgressing({ clock, activity, isBucket: directory === "", isOver }, uploaded);
+      this.#endsWithoutSnapshot = this.#mayLackSnapshot;
     }
 
     const isRecorded = this.#position.restorableIn === this.#restorableIn;

@@ -69,6 +69,19 @@ describe("a backup writer that stops without a recovery point", () => {
     assert.ok((await timeStop(member)) <= 1500);
   });
 
+  it("reports that at once if it gives up, and not if it gets one", async () => {
+    const problemsAtStop = async (delayMs: number) => {
+      const target = new MemoryTarget();
+      const member = await newMember(target);
+      slowDown(target, member, delayMs);
+      const problems = member.writer.prepareToStop(false).then(() => member.problems.listUnusual());
+      await timeStop(member);
+      return (await problems).map(({ text }) => text);
+    };
+    assert.deepEqual(await problemsAtStop(3_600_000), ["the backup has no confirmed recovery point yet"]);
+    assert.deepEqual(await problemsAtStop(100), []);
+  });
+
   it("does not wait for a target that rejects its uploads", async () => {
     const target = new MemoryTarget();
     target.create = () => Promise.reject(new Error("denied"));
