@@ -228,6 +228,15 @@ describe("JSON gateway", () => {
     assert.equal((await request("/v3/kv/range?keys=utf8", { key: "b/kept" })).json.count, "1");
   });
 
+  it("with ?keys=utf8, names the form of binary data also for a watch and a lock", async () => {
+    const watch = await post("/v3/watch?keys=utf8", { create_request: { key: "base64:/w==" } });
+    const lock = await post("/v3/lock/lock?keys=utf8", { name: "base64:/w==" });
+    for (const response of [watch, lock]) {
+      assert.equal(response.status, 400);
+      assert.match(await response.text(), /starts with .*base64:/);
+    }
+  });
+
   it("with ?keys=utf8, rejects a value that it would have to change or guess", async () => {
     const values = ['"\\ud800"', "{}", '{"base64":"*"}', '{"base64":1}', '{"base64":"","hex":""}', "1"];
     for (const value of [...values, '{"base64":"YQ==","base64":"Yg=="}']) {

@@ -5,9 +5,10 @@
 import { encodeUtf8, tryDecodeUtf8 } from "../../../lib/utf8.ts";
 import { type BytesOf, fromBase64, isObject } from "./requests.ts";
 
-/** A client that means binary data by this prefix would read or delete other keys than it intends. */
+/** A client that means binary data by this prefix would read, delete or lock other keys than it intends. */
 const ambiguousPrefix = "base64:";
-const rangeFields = ["key", "range_end"];
+/** The name of a lock or an election is the prefix of its keys. */
+const keyFields = ["key", "range_end", "name"];
 
 export function plainJsonOf(bytes: Buffer): string | { readonly base64: string } {
   return tryDecodeUtf8(bytes) ?? { base64: bytes.toString("base64") };
@@ -16,7 +17,7 @@ export function plainJsonOf(bytes: Buffer): string | { readonly base64: string }
 export const bytesOfPlainJson: BytesOf = (json, field) => {
   if (typeof json !== "string") return bytesOfObject(json);
 
-  if (json.startsWith(ambiguousPrefix) && rangeFields.includes(field)) {
+  if (json.startsWith(ambiguousPrefix) && keyFields.includes(field)) {
     throw new Error(
       `${field} starts with "${ambiguousPrefix}": write binary data, or a key that has this prefix, as {"base64": "..."}`,
     );
