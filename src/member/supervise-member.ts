@@ -438,9 +438,9 @@ class MemberHost implements RecoveryHost<RunningMember> {
     }
 
     if (data === "empty") {
-      const problem = `the data directory is empty, and ${this.#config.backupTo} has a backup or is unreachable`;
-      const remedy = 'set recovery to "automatic" or "off", or pass a signal to keep trying';
-      return new StartError("backup", `${problem}: ${remedy} (${reason})`);
+      const problem = `the data directory is empty, and ${this.#config.backupTo} may have a backup`;
+      const remedy = 'Otherwise set recovery to "automatic" or "off", or pass a signal to keep trying';
+      return new StartError("backup", `${problem}: ${reason}. ${remedy}`);
     }
 
     const waysOut = describeWaysOut(waysOutOfStale(this.#config));

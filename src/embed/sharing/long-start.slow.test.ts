@@ -96,6 +96,6 @@ it("a start outwaits a restore, but not a holder that waits for an operator", po
 
 it("every worker gets the error of a store that needs an operator", posix, async () => {
   const options = await loseData();
-  const error = { name: "StartError", message: /has a backup or is unreachable/ };
+  const error = { name: "StartError", message: /may have a backup/ };
   await Promise.all([1, 2, 3].map(() => assert.rejects(StoreProcess.start(options), error)));
 });
