@@ -237,6 +237,12 @@ describe("JSON gateway", () => {
     }
   });
 
+  it("takes no other value of ?keys for base64", async () => {
+    await request("/v3/kv/put?keys=UTF-8", { key: "name", value: "John" });
+    assert.equal((await request("/v3/kv/range?keys=utf8", { key: "name" })).json.kvs[0].value, "John");
+    assert.equal((await request("/v3/kv/put?keys=text", { key: "name", value: "John" })).status, 400);
+  });
+
   it("with ?keys=utf8, rejects a value that it would have to change or guess", async () => {
     const values = ['"\\ud800"', "{}", '{"base64":"*"}', '{"base64":1}', '{"base64":"","hex":""}', "1"];
     for (const value of [...values, '{"base64":"YQ==","base64":"Yg=="}']) {

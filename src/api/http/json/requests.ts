@@ -264,7 +264,7 @@ function integerOf(raw: string): bigint | undefined {
  * Decodes standard or URL-safe base64. Padding is expected only if the length is a multiple of 4. Returns
  * undefined for invalid input.
  */
-export function fromBase64(text: string): Uint8Array | undefined {
+function fromBase64(text: string): Uint8Array | undefined {
   // Fast path: almost all input is canonical base64, and re-encoding verifies that much faster than the
   // patterns below.
   const bytes = Buffer.from(text, "base64");
