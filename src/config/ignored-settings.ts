@@ -214,7 +214,10 @@ export const removedMessage = (written: string, flag: string): string =>
  */
 export function checkIgnoredSettings({ ignoredSettings }: Pick<Config, "ignoredSettings">): void {
   const mistakes = ignoredSettings.filter((ignored) => ignored.isMistake && ignored.decidesBootstrap);
-  if (mistakes.length > 0) throw new ConfigError(mistakes.map(({ text }) => text).join("; "));
+  if (mistakes.length > 0) {
+    const texts = mistakes.map(({ text }) => text).join("; ");
+    throw new ConfigError(`${texts}. This member has no data, and so does not start`);
+  }
 
   const deciding = ignoredSettings.filter((ignored) => ignored.decidesBootstrap).map(({ text }) => text);
   if (deciding.length === 0) return;
