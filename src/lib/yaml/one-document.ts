@@ -28,11 +28,16 @@ const unquotingCodes: readonly YAMLError["code"][] = [
 
 export const templateProblem = `expected YAML, found a template's placeholder: render the template, or ${quoteIt}`;
 
+/** Text that is copied from a web page can have U+00A0 as its indentation, or after a key. */
+export const hasNoBreakSpace = (line: string): boolean => /^ *(?:[^\s:]+:)?\u00a0/.test(line);
+export const noBreakSpaceProblem = "this line has a no-break space (U+00A0), expected an ordinary space";
+
 /** `line` is that of the error. */
 function describeError({ code, message }: YAMLError, line: string): string {
   if (code === "TAG_RESOLVE_FAILED")
     return `a word that starts with "!" is a tag, which is not supported: ${quoteIt}`;
   if (/^[^"'#]*(?:\{[{%]|<%)/.test(line)) return templateProblem;
+  if (hasNoBreakSpace(line)) return noBreakSpaceProblem;
 
   return unquotingCodes.includes(code)
     ? `expected YAML or JSON: ${message}; ${quoteIt}`

@@ -103,6 +103,9 @@ describe("YAML's punctuation", () => {
       ["keys:\n  /a: >5\n  /b: 1", /:2:7: .* this one is empty/],
       ["{keys: {\n  //old\n  /a: 1}}", /:2:3: an unquoted key must be on one line/],
       ['{keys: {/* old */ "/a": 1}}', /has a comment/],
+      ["keys:\n  /a:\n    b:\u00a01", /:3:5: this line has a no-break space/],
+      ["keys:\n  /a:\n  \u00a0\u00a0b: 1", /:3:3: this line has a no-break space/],
+      ["keys:\n  /a:\u00a01\n  /b: 2", /:2:3: this line has a no-break space/],
       ["keys:\n  /a: !vault x", /is a tag/],
       ["keys:\n  /a: {{ name }}", /a template's placeholder/],
       ["keys:\n  /a: {{ host }}:80", /a template's placeholder/],
@@ -110,8 +113,9 @@ describe("YAML's punctuation", () => {
     ]));
 
   it("keeps its uses", async () => {
-    const text = 'keys:\n  a: &m {x: , y: "{{ y }}"}\n  b: &q "1"\n  c: &p 2\n  d: *p\n  ? e\n    f\n  : 3';
-    const expected = { a: '{"x":null,"y":"{{ y }}"}', b: "1", c: "2", d: "2", "e f": "3" };
+    const text =
+      'keys:\n  a: &m {x: , y: "{{ y }}"}\n  b: &q "1"\n  c: &p 2\n  d: *p\n  ? e\n    f\n  : 3\n  g: h:\u00a0i';
+    const expected = { a: '{"x":null,"y":"{{ y }}"}', b: "1", c: "2", d: "2", "e f": "3", g: "h:\u00a0i" };
     assert.deepEqual(pairsOf(await read(text)), expected);
   });
 });

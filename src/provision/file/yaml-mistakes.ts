@@ -1,6 +1,12 @@
 /** Rejects valid YAML that does not mean what its author has evidently written. */
 import { isMap, isNode, isScalar, type Node, type Pair, visit } from "yaml";
-import { type OneDocument, quoteIt, templateProblem } from "../../lib/yaml/one-document.ts";
+import {
+  hasNoBreakSpace,
+  noBreakSpaceProblem,
+  type OneDocument,
+  quoteIt,
+  templateProblem,
+} from "../../lib/yaml/one-document.ts";
 import {
   hasMultilineKey,
   multilineKeyProblem,
@@ -20,14 +26,23 @@ export function checkPunctuation({ document, invalid }: OneDocument, text: strin
       if (problem) throw invalid(isNode(pair.key) ? pair.key : parent, problem);
     },
 
-    // As in `limit: >5`.
     Scalar(_, scalar): void {
+      const isMisspaced = scalar.type === "PLAIN" && hasNoBreakSpace(scalar.source!);
+      if (isMisspaced && startsLine(text, scalar.range![0])) throw invalid(scalar, noBreakSpaceProblem);
+
+      // As in `limit: >5`.
       const isBlock = scalar.type === "BLOCK_FOLDED" || scalar.type === "BLOCK_LITERAL";
       if (isBlock && scalar.source === "") {
         throw invalid(scalar, `">" and "|" start a block of text, but this one is empty: ${quoteIt}`);
       }
     },
   });
+}
+
+function startsLine(text: string, at: number): boolean {
+  let start = at;
+  while (text[start - 1] === " ") start--;
+  return start === 0 || text[start - 1] === "\n" || text[start - 1] === "\r";
 }
 
 function problemOf(pair: Pair, isInBraces: boolean, text: string): string | undefined {
