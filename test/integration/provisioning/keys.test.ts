@@ -354,13 +354,17 @@ describe("an import", { timeout }, () => {
       const onOut = (): void => follower.signal("SIGSTOP");
 
       // Neither a timeout nor a periodic ping ends the wait for that member.
-      const patient = ctl.with("--command-timeout=1h", "--keepalive-time=1h", "--keepalive-timeout=3s");
+      const withoutTimeouts = ctl.with(
+        "--command-timeout=1h",
+        "--keepalive-time=1h",
+        "--keepalive-timeout=3s",
+      );
       const keys = entries("/f/", 1280);
-      assert.match(await patient.run("import -", { input: inputOf(keys), onOut }), /1280 created/);
+      assert.match(await withoutTimeouts.run("import -", { input: inputOf(keys), onOut }), /1280 created/);
 
       follower.signal("SIGCONT");
       await cluster.ready();
-      assert.deepEqual(JSON.parse(await patient.run("export /f/", { onOut })), keys);
+      assert.deepEqual(JSON.parse(await withoutTimeouts.run("export /f/", { onOut })), keys);
       follower.signal("SIGCONT");
     }));
 
