@@ -34,8 +34,8 @@ export const encodingOf = (bytes: Uint8Array): "utf-8" | "utf-16le" | "utf-16be"
  */
 export function decodeText(bytes: Uint8Array, name: string): string {
   const encoding = encodingOf(bytes);
-  const notText = (before: string, doubt = ""): Error => {
-    const problem = `line ${lineCount(before)} is not UTF-8 text: save the file as UTF-8${doubt}`;
+  const notText = (before: string): Error => {
+    const problem = `line ${lineCount(before)} is not UTF-8 text: save the file as UTF-8`;
     return new UnusableFileError(name, describeBinaryFile(bytes) ?? problem);
   };
 
@@ -45,8 +45,12 @@ export function decodeText(bytes: Uint8Array, name: string): string {
   } catch {
     // With `stream`, half a character at the end is no character.
     const lenient = new TextDecoder(encoding).decode(bytes, { stream: true });
-    const doubt = lenient.includes("\uFFFD") ? "" : ", unless it is truncated: it ends within a character";
-    throw notText(lenient.split("\uFFFD", 1)[0]!, doubt);
+
+    // Other text can end with a letter of another encoding, but JSON ends with a bracket.
+    const isTruncatedJson = !lenient.includes("\uFFFD") && /^\s*[[{]/.test(lenient);
+    if (isTruncatedJson)
+      throw new UnusableFileError(name, "the file ends within a character: it may be truncated");
+    throw notText(lenient.split("\uFFFD", 1)[0]!);
   }
 
   if (text.includes("\0")) throw notText(text.split("\0", 1)[0]!);

@@ -33,7 +33,7 @@ describe("JSON", () => {
       ['# old\n{"keys": {"/a": 1}}', /:1:1: .* found a comment/],
       ['{"key": "a", "value": "1"}\n{"key": "b", "value": "2"}', /:2:1: .* a second document/],
       ['[\n{"key":"a","value":"b', /may be truncated/],
-      [Buffer.from('[{"key":"ü').subarray(0, -1), /truncated: it ends within a character/],
+      [Buffer.from('[{"key":"ü').subarray(0, -1), /ends within a character: it may be truncated/],
       ['{"keys": {"/a": {{ port }}}}', /a template's placeholder/],
       ['{"keys": {"/a": <%= port %>}}', /a template's placeholder/],
       ['{"keys": {"/a": True}}', /invalid JSON: expected a value/],
