@@ -121,6 +121,10 @@ storage-backend: 'sqlite'
 # memory. (etclite only)
 memory-limit: '0'
 
+# Files with the first keys, roles and users of a new store, in the format of `etclite ctl import`. Applied once.
+# (etclite only)
+seed-file: []
+
 # -------- Backup --------
 
 # Target of the continuous backup, which the leader writes: a directory or s3://bucket/prefix. (etclite only)

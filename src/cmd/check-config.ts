@@ -20,7 +20,7 @@ Usage:
 
 Reads ETCD_* variables as the server does. Exits with status 1 if a setting is invalid, unknown, removed or
 ignored. Warns about what prevents only a member's first start.
-Does not open the files, directories or ports that the settings name.
+Reads the files of --seed-file, but opens no other file, directory or port that the settings name.
 `;
 
 /** Resolves to the exit status: 1 if a setting is invalid or ignored, 2 for an invalid command line. */
@@ -42,17 +42,18 @@ export async function checkConfig(
     return 2;
   }
 
-  const problems = new Set(loaded.kind === "config" ? await problemsAtStart(loaded.config, env) : []);
+  const warn = (text: string): void => err(`Warning: ${text}\n`);
+  const problems = new Set(loaded.kind === "config" ? await problemsAtStart(loaded.config, env, warn) : []);
   for (const notice of loaded.notices) {
     const problem = problemOf(notice);
     if (problem !== undefined) problems.add(problem);
-    else if (notice.level === "warn") err(`Warning: ${textOf(notice)}\n`);
+    else if (notice.level === "warn") warn(textOf(notice));
   }
 
   if (loaded.kind === "config") {
     const { config } = loaded;
     await checkFirstStart(config).catch((error: unknown) =>
-      err(`Warning: a member without data does not start: ${describe(error, config)}\n`),
+      warn(`a member without data does not start: ${describe(error, config)}`),
     );
   }
 
@@ -63,8 +64,15 @@ export async function checkConfig(
   return 0;
 }
 
-/** Returns why no member could start. The cause of some errors is only in the lines that a start logs. */
-async function problemsAtStart(config: Config, env: ConfigSources["env"]): Promise<string[]> {
+/**
+ * Returns why no member could start, or why the seed is invalid. The cause of some errors is only in the
+ * lines that a start logs.
+ */
+async function problemsAtStart(
+  config: Config,
+  env: ConfigSources["env"],
+  warn: (text: string) => void,
+): Promise<string[]> {
   const problems: string[] = [];
   const logger: Logger = {
     ...silentLogger,
@@ -72,7 +80,13 @@ async function problemsAtStart(config: Config, env: ConfigSources["env"]): Promi
     error: (message, fields = {}) => problems.push(`${message} (${Object.values(fields).join(", ")})`),
   };
 
-  await checkStart(config, env, logger).catch((error: unknown) => problems.push(describe(error, config)));
+  const report = (error: unknown) => problems.push(describe(error, config));
+  await checkStart(config, env, logger).catch(report);
+
+  if (config.seedFile.length > 0) {
+    const { readSeed } = await import("../member/seed/read-seed.ts");
+    await readSeed(config, env).then(({ warnings }) => warnings.forEach(warn), report);
+  }
   return problems;
 }
 

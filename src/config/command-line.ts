@@ -67,9 +67,14 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   return { values, old, removed, given, configFile: own["config-file"], version: own.version, help, rest };
 }
 
-/** Stores a value. The last value wins, except that feature gates accumulate. */
+/** Stores a value. The last value wins, except that feature gates and the files of a seed accumulate. */
 export function put(values: Map<FieldName, Plain>, field: FieldName, value: Plain): void {
   const before = values.get(field);
+  if (field === "seedFile" && Array.isArray(before)) {
+    values.set(field, before.concat(value));
+    return;
+  }
+
   const accumulates = options[field].kind.type === "gates" && typeof before === "string";
   values.set(field, accumulates ? `${before},${value}` : value);
 }

@@ -50,6 +50,8 @@ const ofAuthentication: Protection = {
 /** The settings that protect data. All others only tune. */
 const protections: Readonly<Partial<Record<FieldName, Protection>>> = {
   storageBackend: { appliesTo: ({ storageBackend }) => storageBackend === "memory" },
+  // After the first write of a client, the seed would never be applied.
+  seedFile: {},
   backupTo: {},
   backupKeyFile: {
     fallback(settings) {

@@ -59,7 +59,13 @@ function withAbsolutePaths(input: SettingsInput): SettingsInput {
     field,
     typeof value === "string" && value !== "" ? resolvePathsIn(field, value) : value,
   ]);
-  return Object.fromEntries(resolved);
+  return { ...Object.fromEntries(resolved), seedFile: absoluteSeedFiles(input.seedFile) };
+}
+
+/** A string is one path, as for every other file. The configuration reports a value of another type. */
+function absoluteSeedFiles(seedFile: SettingsInput["seedFile"]): SettingsInput["seedFile"] {
+  if (!seedFile) return seedFile;
+  return [seedFile].flat().map((path) => (typeof path === "string" && path !== "" ? resolve(path) : path));
 }
 
 function resolvePathsIn(field: string, value: string): string {

@@ -46,6 +46,8 @@ export interface AvailabilityOptions {
   readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "lagMs" | "isDispensable" | "transferLeadership">;
   /** Returns the condition in which an etcd member would have exited, if this member is in one. */
   readonly fault: () => "disk-full" | "stuck" | undefined;
+  /** Whether the store is new, and has yet to get its seed. */
+  readonly awaitsSeed: () => boolean;
   /** Whether this member has yet to decide if it stops for a repair right after its start. */
   readonly mayStopForRepair: () => boolean;
   /** Whether this member, unlike one of etcd, accepts clients after a start without a leader. */
@@ -90,9 +92,15 @@ export class Availability {
     return this.#options.clock.monotonicMs() - this.#impairedMs;
   }
 
+  /** While this is true, even a local read would find a store that no client is meant to see. */
+  get awaitsSeed(): boolean {
+    return this.#options.awaitsSeed();
+  }
+
   /** Whether this member has a leader, keeps up with it, and has no reason to be absent. */
   get isFit(): boolean {
     const { log, mayStopForRepair } = this.#options;
+    if (this.awaitsSeed) return false;
     return log.leader !== noMember && this.#peers === undefined && !this.#isBehind && !mayStopForRepair();
   }
 
@@ -130,7 +138,7 @@ export class Availability {
     log.transferLeadership(successor.id).catch(() => {});
   }
 
-  /** Call after a change of the leader, the membership or `fault`. */
+  /** Call after a change of the leader, the membership, `fault` or `awaitsSeed`. */
   update(): void {
     const { log, settings, clock, mayStopForRepair } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -146,7 +154,7 @@ export class Availability {
     const problem = impairment !== undefined && isConfirmed ? impairments[impairment] : undefined;
 
     const isCatchingUp = impairment === "starting" && log.leader !== noMember;
-    const holdsConnections = isCatchingUp || this.#waitsForQuorum;
+    const holdsConnections = isCatchingUp || this.#waitsForQuorum || this.awaitsSeed;
     const startWait = holdsConnections && isConfirmed ? this.#describeWait() : undefined;
 
     this.#publish({ absence, impairment, problem, holdsConnections, startWait });
@@ -175,6 +183,7 @@ export class Availability {
   #describeWait(): string {
     const { log, missingPeers, mayStopForRepair } = this.#options;
     if (this.#startedMs !== undefined && mayStopForRepair()) return "deciding whether to repair its database";
+    if (log.leader !== noMember && this.awaitsSeed) return "waiting for the leader to write the seed";
     if (log.leader !== noMember) return "catching up with the cluster";
 
     const names = missingPeers().toSorted().join(", ");
@@ -219,7 +228,7 @@ export class Availability {
 
   #currentImpairment(): Impairment | undefined {
     const { log, fault, mayStopForRepair } = this.#options;
-    if (this.#waitsForQuorum) return "starting";
+    if (this.#waitsForQuorum || this.awaitsSeed) return "starting";
     if (!log.isDispensable) return undefined;
 
     const hasLeader = log.leader !== noMember;

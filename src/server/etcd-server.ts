@@ -262,6 +262,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       ...this.#options,
       log,
       fault,
+      awaitsSeed: () => this.#options.awaitsSeed?.() === true && !this.hasHadKeys,
       mayStopForRepair: () => this.corruptionChecks.delaysReadiness,
       opensWithoutLeader: () => log.dependency !== undefined || log.witness?.hasSplitBrain === true,
       missingPeers: () =>
@@ -280,6 +281,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     this.#options.diskSpace.subscribe({ onFull: () => this.availability.update() });
     this.corruptionChecks.start();
     this.log.start();
+    // The end of the replay must not release the connections before there is a verdict.
+    if (this.availability.awaitsSeed) this.availability.update();
     this.machine.storage.compaction.poke();
     this.quota.logQuota();
     this.logger.info("starting etcd server", {
@@ -382,6 +385,11 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
     return this.machine.storage.store;
   }
 
+  /** False until the first write of a key, or a bump of the revision. */
+  get hasHadKeys(): boolean {
+    return this.store.revision > 1;
+  }
+
   /**
    * Proposes a request and calls `done` once it is applied or has failed. A large request with a `sender`
    * first waits for admission: see large-writes.ts.
@@ -446,6 +454,16 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
   proposeAndWait<Request>(request: ProposedRequest<Request>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.propose(request, (error) => (error ? reject(error) : resolve()));
+    });
+  }
+
+  /**
+   * Like `proposeAndWait`, for a request of the member itself that must not be forwarded to another leader.
+   * @throws EtcdError, also `notLeader`.
+   */
+  proposeAsLeader<Request, Result>(request: ProposedRequest<Request, Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      this.#proposer.proposeHere(request, (error, result) => (error ? reject(error) : resolve(result!)));
     });
   }
 

@@ -77,6 +77,8 @@ export interface EtcdServerOptions extends StateMachineOptions {
     | undefined;
   /** Whether the client ports are open. By default they are. */
   readonly isListening?: (() => boolean) | undefined;
+  /** Whether a store that has never had a key must keep its clients waiting. By default it serves them. */
+  readonly awaitsSeed?: (() => boolean) | undefined;
   readonly peers: PeerQueries;
   /** Called at most once, on an unrecoverable error. */
   readonly onFatal: (error: Error) => void;

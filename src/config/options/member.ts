@@ -7,6 +7,7 @@ import {
   duration,
   gates,
   integer,
+  list,
   type OptionTable,
   size,
   text,
@@ -177,5 +178,10 @@ export const storageOptions = {
     default: 0,
     isExtension: true,
     help: "Memory for which caches and queues are sized, such as 128MiB. 0 selects the cgroup's limit, or else the host's memory.",
+  }),
+  seedFile: list("seed-file", {
+    default: "",
+    isExtension: true,
+    help: "Files with the first keys, roles and users of a new store, in the format of `etclite ctl import`. Applied once.",
   }),
 } satisfies OptionTable;

@@ -119,6 +119,7 @@ const reserved: readonly (readonly [flags: RegExp, reason: (spell: Spelling) => 
   [/^shared-log/, () => "its members replicate with Raft; run `etclite --shared-log URL` once per member"],
   [/^witness-/, (spell) => `${spell("witness")} keeps the witness in memory`],
   [/^storage-backend$/, (spell) => `the data is kept in memory unless ${spell("dataDir")} is set`],
+  [/^seed-file$/, (spell) => `name the files with ${spell("seed")}`],
   [/^(enable-authorization|root-password-file)$/, (spell) => `enable authentication with ${spell("users")}`],
   [/^(log-outputs|enable-log-rotation|log-rotation)/, () => "its members share one log output"],
 ];

@@ -3,25 +3,15 @@
  * because a persistent cluster may already have authentication enabled with other passwords.
  */
 
-import type { Permission_Type } from "../../codec/gen/authpb/auth_pb.ts";
 import { ConfigError } from "../../config/config.ts";
-import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { toBinaryKey } from "../../lib/binary-key.ts";
 import { displayKey } from "../../lib/binary-text.ts";
-import { type AccountStore, planAccounts } from "../../provision/cluster/plan-accounts.ts";
+import { localAccounts } from "../../member/seed/local-accounts.ts";
+import { planAccounts } from "../../provision/cluster/plan-accounts.ts";
 import type { Accounts } from "../../provision/file/content.ts";
 import { FileError } from "../../provision/file/node.ts";
-import { accessTypes, byRange } from "../../provision/file/permissions.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
 import { authEnable } from "../../state/requests/auth/enable.ts";
-import { authRoleAdd } from "../../state/requests/auth/role-add.ts";
-import { authRoleDelete } from "../../state/requests/auth/role-delete.ts";
-import { authRoleGrantPermission } from "../../state/requests/auth/role-grant-permission.ts";
-import { authRoleRevokePermission } from "../../state/requests/auth/role-revoke-permission.ts";
-import { authUserAdd } from "../../state/requests/auth/user-add.ts";
-import { authUserChangePassword } from "../../state/requests/auth/user-change-password.ts";
-import { authUserDelete } from "../../state/requests/auth/user-delete.ts";
-import { authUserGrantRole } from "../../state/requests/auth/user-grant-role.ts";
-import { authUserRevokeRole } from "../../state/requests/auth/user-revoke-role.ts";
 import { put } from "../../state/requests/kv/put.ts";
 import { proposalOf } from "../../state/requests/message-kind.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
@@ -105,7 +95,8 @@ export async function prepareAccounts(
   const { auth } = server;
   try {
     const accounts = withUsers(seed, users, (name) => auth.state.user(name)?.roles ?? []);
-    const changes = await planAccounts(accountsOf(server), accounts, "");
+    const store = localAccounts(auth, (request) => propose(server, request));
+    const changes = await planAccounts(store, accounts, "");
     return async () => {
       for (const change of changes) await change.apply();
       if (users.length > 0 && !auth.enabled) await propose(server, proposalOf(authEnable, {}));
@@ -113,50 +104,4 @@ export async function prepareAccounts(
   } catch (error) {
     throw error instanceof FileError ? new ConfigError(error.message) : error;
   }
-}
-
-function accountsOf(server: EtcdServer): AccountStore {
-  const { auth } = server;
-  const hashOf = async (password: string): Promise<string> => btoa(await auth.hasher.hash(password));
-  return {
-    async permissionsOf(role) {
-      const permissions = auth.state.role(role)?.permissions.map(({ type, key, rangeEnd }) => ({
-        access: accessTypes[type]!,
-        key: toBinaryKey(key),
-        end: toBinaryKey(rangeEnd),
-      }));
-      return permissions && byRange(permissions);
-    },
-
-    rolesOf: async (name) => auth.state.user(name)?.roles,
-    checkPassword: async (name) => (auth.state.user(name)?.options?.noPassword ? "none" : "differs"),
-    addRole: (name) => propose(server, proposalOf(authRoleAdd, { name })),
-
-    grantPermission(name, { access, key, end }) {
-      const range = { key: fromBinaryKey(key), rangeEnd: fromBinaryKey(end) };
-      const perm = { permType: accessTypes.indexOf(access) as Permission_Type, ...range };
-      return propose(server, proposalOf(authRoleGrantPermission, { name, perm }));
-    },
-
-    revokePermission(role, { key, end }) {
-      const range = { key: fromBinaryKey(key), rangeEnd: fromBinaryKey(end) };
-      return propose(server, proposalOf(authRoleRevokePermission, { role, ...range }));
-    },
-
-    async addUser(name, password) {
-      const hashedPassword = password === false ? "" : await hashOf(password);
-      const options = { noPassword: password === false };
-      await propose(server, proposalOf(authUserAdd, { name, hashedPassword, options }));
-    },
-
-    async setPassword(name, password) {
-      const hashedPassword = await hashOf(password);
-      await propose(server, proposalOf(authUserChangePassword, { name, hashedPassword }));
-    },
-
-    grantRole: (user, role) => propose(server, proposalOf(authUserGrantRole, { user, role })),
-    revokeRole: (name, role) => propose(server, proposalOf(authUserRevokeRole, { name, role })),
-    deleteUser: (name) => propose(server, proposalOf(authUserDelete, { name })),
-    deleteRole: (role) => propose(server, proposalOf(authRoleDelete, { role })),
-  };
 }

@@ -71,13 +71,21 @@ export class SharedLogReader implements LogReader {
   }
 }
 
+/** A snapshot has replaced the requested entries. */
+export class LogTrimmedError extends Error {
+  constructor(after: RaftIndex) {
+    super(`the shared log has been trimmed past entry ${after}`);
+    this.name = "LogTrimmedError";
+  }
+}
+
 async function readStored(
   store: LogStore,
   after: RaftIndex,
   bytesMax: number,
 ): Promise<readonly LogRecord[]> {
   const { records } = await readAfter(store, after, bytesMax);
-  if (records.length === 0) throw new Error(`the shared log has been trimmed past entry ${after}`);
+  if (records.length === 0) throw new LogTrimmedError(after);
   return records;
 }
 

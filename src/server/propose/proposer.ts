@@ -50,8 +50,8 @@ export class Proposer {
   }
 
   /** As `propose`, but fails with `notLeader` unless this member is the leader. */
-  proposeHere(request: ProposedRequest, done: (error: EtcdError | undefined) => void): void {
-    const entry = this.#entry(request, done);
+  proposeHere<Request, Result>(request: ProposedRequest<Request, Result>, done: ProposalDone<Result>): void {
+    const entry = this.#entry(request, done as Done);
     if (!entry) return;
 
     const isProposed = this.#options.log.proposeAsLeader(entry);

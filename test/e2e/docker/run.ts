@@ -29,6 +29,7 @@ requireRootAnd({
   dockerd: "docker.io",
   "docker-compose": "docker-compose",
   podman: "podman",
+  jq: "jq",
 });
 
 const etcd = await etcdDir();

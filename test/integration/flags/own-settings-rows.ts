@@ -55,6 +55,7 @@ export const rowsByFlag: Readonly<Record<string, Rows>> = {
   "enable-console": tuningSwitch("false"),
   "storage-backend": { valid: "memory", mistakes: ["bbolt"], protects: false },
   "memory-limit": { valid: "256MiB", mistakes: ["512m", "512"], protects: false },
+  "seed-file": { valid: "@/seed.yml", mistakes: [...badFiles, "@/password"], protects: true },
   "auto-compaction-near-quota": tuningSwitch("true"),
 
   "backup-to": {

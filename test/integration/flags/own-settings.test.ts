@@ -260,6 +260,7 @@ describe("a setting of etclite's own", () => {
     files.set("server.crt", cert).set("server.key", key).set("ca.crt", authority.cert);
     files
       .set("password", "secret")
+      .set("seed.yml", "keys: {/a: b}")
       .set("secret", generateSecret())
       .set("backup.key", await generateKeyFile());
   });

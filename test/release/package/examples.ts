@@ -86,6 +86,7 @@ export async function checkExamples(cwd: string, report: Report): Promise<void> 
   await check("the examples recover from outages that are longer than their TTL", () =>
     checkOutages(cwd, shell),
   );
+  await check("the readings reach the hub in pages, and continue after a restart", () => checkReadings(cwd));
   await check("the examples compile under --strict, with no other package installed", async () => {
     const files = readdirSync(join(cwd, "examples"), { recursive: true, encoding: "utf8" })
       // service.ts and from-redis.ts check those that have dependencies.
@@ -159,6 +160,32 @@ async function checkOutages(cwd: string, shell: (script: string) => Promise<stri
   assert.equal(leaders().length, 0);
   await run("npx etclite dev restore");
   await hasRecovered(600, revision);
+}
+
+export async function checkReadings(cwd: string): Promise<void> {
+  const nodeBinary = await fetchBinary(node);
+  await using device = await Etcd.start({ memory: true });
+  await using hub = await Etcd.start({ memory: true });
+  const { kv } = device.client;
+  const env = { ETCDCTL_ENDPOINTS: device.endpoint };
+  const start = () => new Service(nodeBinary, ["examples/send-readings.ts"], cwd, env);
+  const hubHas = (count: number) =>
+    eventually(`the hub has ${count} readings`, async () => (await hub.client.kv.count("one/")) === count);
+
+  await kv.putJson("examples/hub", { endpoints: hub.endpoint, prefix: "one/" });
+  for (let at = 0; at < 250; at++) await kv.put(`examples/readings/${1000 + at}`, String(at));
+  {
+    await using sender = start();
+    await sender.prints(/sent 100 readings\nsent 100 readings\nsent 50 readings/);
+    await hubHas(250);
+  }
+
+  // The new reading sorts before all that were sent.
+  await kv.delete("examples/readings/1000");
+  await kv.compact(await kv.put("examples/readings/0001", "late"));
+  await using sender = start();
+  await sender.prints(/^sent 1 readings/);
+  await hubHas(251);
 }
 
 /** Vite is installed as a dependency of Vitest. */

@@ -20,7 +20,7 @@ import { tokenOf } from "../caller.ts";
 import { isClusterMethod, isLocalRequest, requiresLeader } from "./needs.ts";
 
 export interface RedirectingServer {
-  readonly availability: Pick<Availability, "absence" | "impairment" | "ageMs" | "watch">;
+  readonly availability: Pick<Availability, "absence" | "impairment" | "ageMs" | "awaitsSeed" | "watch">;
   readonly auth: { readonly tokens: Pick<TokenProvider, "isAhead"> };
   readonly hasLeader: boolean;
   readonly log: Pick<ReplicatedLog, "outage" | "leaderAgeMs" | "isStuck">;
@@ -49,6 +49,7 @@ const electionWaitFraction = 0.25;
 const redirectHoldMsMax = 500;
 const redirectHoldFraction = 0.04;
 
+const kvService = "/etcdserverpb.KV/";
 const watchPath = "/etcdserverpb.Watch/Watch";
 const keepAlivePath = "/etcdserverpb.Lease/LeaseKeepAlive";
 const leaseListPath = "/etcdserverpb.Lease/LeaseLeases";
@@ -145,6 +146,7 @@ export class RedirectPolicy {
   /** Whether etcd responds to this request without a quorum. */
   #hasLocalResponse({ path }: GrpcCall, message: Uint8Array): boolean {
     if (path === leaseListPath) return !this.#isStarting;
+    if (this.#server.availability.awaitsSeed && path.startsWith(kvService)) return false;
     return isLocalRequest(path, message, this.#server.settings);
   }
 

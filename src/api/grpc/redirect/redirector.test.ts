@@ -113,6 +113,23 @@ describe("requests to a member that cannot serve", () => {
     assert.deepEqual(read("newer"), ["noConnection"]);
   });
 
+  it("do not read a store that awaits its seed", async () => {
+    const { member, clock, request } = await setUp("healthy");
+    member.awaitsSeed = true;
+    member.availability.update();
+    assert.deepEqual([member.availability.holdsConnections, member.availability.isFit], [true, false]);
+
+    const message = encode("RangeRequest", { key: Uint8Array.of(1), serializable: true });
+    const read = request("/etcdserverpb.KV/Range", { message });
+    assert.deepEqual(read.outcome, []);
+    assert.deepEqual(request("/etcdserverpb.Cluster/MemberList").outcome, ["served"]);
+
+    member.awaitsSeed = false;
+    member.availability.update();
+    clock.runIteration();
+    assert.deepEqual(read.outcome, ["served"]);
+  });
+
   it("do not wait for such a token in the transport", async () => {
     const { member } = await setUp("behind");
     const authenticator = withRedirects(member, { check: () => undefined, onDenied() {} });

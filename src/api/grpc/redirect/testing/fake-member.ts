@@ -35,12 +35,14 @@ export class FakeMember implements GuardedServer {
   readonly availability = new Availability({
     ...this,
     fault: () => this.fault(),
+    awaitsSeed: () => this.awaitsSeed,
     mayStopForRepair: () => false,
     opensWithoutLeader: () => this.hasYielded,
     missingPeers: () => this.disconnected,
     queryPeers: (onServing) => this.#queryPeers(onServing),
   });
   isLearner = false;
+  awaitsSeed = false;
 
   /** The member has just started, and has no leader. */
   constructor() {
