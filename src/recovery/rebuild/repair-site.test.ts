@@ -64,7 +64,7 @@ describe("the snapshot of the last stop", () => {
         await site.stage(async ({ createPath }) => mkdirSync((await createPath()).dir));
         return site.install({ report: { recoveredIndex: 4 }, isAutomatic: true, lostNothing: true });
       });
-      const [kept] = globSync(join(data.dirs.dataDir, "**", "lost-*", "db"));
+      const [kept] = globSync(join(data.dirs.dataDir, "**", "lost-*", "db*"));
       return kept!.startsWith(quarantine);
     };
 
@@ -77,7 +77,7 @@ describe("the snapshot of the last stop", () => {
     await database.close();
     await writeSnapshot(data, database.position);
 
-    await withSiteIn(data.dirs)((site) => site.updateOld(async () => {}));
+    await withSiteIn(data.dirs)((site) => site.updateOld(4, async () => {}));
     assert.equal(await occupantOf(memberDirOf(data.dirs.dataDir)), "guard");
     assert.deepEqual(globSync(join(data.dirs.dataDir, "**", "lost-*")), []);
   });
@@ -169,7 +169,7 @@ describe("the repair of a data directory", () => {
       };
       await assert.rejects(site.stage(build), /stopped/);
       await assert.rejects(
-        site.updateOld(async () => {}),
+        site.updateOld(4, async () => {}),
         /stopped/,
       );
     });
