@@ -44,8 +44,9 @@ describe("a file below a prefix", () => {
     }
   });
 
-  it("gets a slash after the prefix only if there is none", async () => {
-    assert.deepEqual(await stored("a: 1\n/b: 2", "/p"), { "/p/a": "1", "/p/b": "2" });
+  it("has one slash after the prefix", async () => {
+    for (const prefix of ["/p", "/p/"])
+      assert.deepEqual(await stored("a: 1\n/b: 2", prefix), { "/p/a": "1", "/p/b": "2" });
   });
 
   it("merges maps, and prefers its own members and then the first", async () => {
@@ -84,6 +85,13 @@ describe("a file below a prefix", () => {
     assert.match(warnings.join(), /without roles or users/);
     assert.equal(users.size, 0);
     assert.equal((await read('[{"key": "a", "value": "", "lease": "1f"}]')).keys[0].lease, 31n);
+  });
+
+  it("stores no password of an import's users", async () => {
+    const users = "users: {app: {password: secret}}";
+    await assert.rejects(read(`keys: {a: b}\n${users}`), /:2:\d+: .* would store this password/);
+    assert.deepEqual(await stored(`keys: [{key: a, value: b}]\nroles:\n${users}`), { "/p/a": "b" });
+    assert.equal((await stored(`port: 1\n${users}`))["/p/users/app/password"], "secret");
   });
 
   it("is data if it only resembles such a list", async () => {

@@ -21,6 +21,9 @@ export interface KeyBudget {
   admitLeaf(keyBytes: number, valueBytes: number): void;
 }
 
+/** Returns what all keys below `prefix` start with. */
+export const withSlash = (prefix: string): string => (prefix.endsWith("/") ? prefix : `${prefix}/`);
+
 /**
  * `prefix` is a binary string. A list of keys keeps its own meaning, and gets the prefix.
  * @throws FileError, also if two leaves have one key.
@@ -62,14 +65,30 @@ function listInMap(
   }
 
   const keys = members.get("keys");
-  if (keys?.kind !== "list" || unknownMember(members, ["keys", "roles", "users"])) return undefined;
+  if (unknownMember(members, ["keys", "roles", "users"])) return undefined;
 
-  const areSections = [...members].every(([name, { kind }]) => name === "keys" || kind === "map");
-  const list = areSections ? listIn(keys, budget) : undefined;
+  const areSections = [...members].every(
+    ([name, { kind }]) => name === "keys" || kind === "map" || kind === "null",
+  );
+  const list = areSections && keys?.kind === "list" ? listIn(keys, budget) : undefined;
+  if (list === undefined && members.size > 1) rejectPasswords(members.get("users"));
   if (list === undefined || members.size === 1) return list;
 
   const skipped = `${describeLocation(root)}: --under imports only the keys of this file, without roles or users`;
   return { keys: list.keys, warnings: [...list.warnings, skipped] };
+}
+
+/** For a file that has only the sections of an import, and so is hardly an application's. */
+function rejectPasswords(users: FileNode | undefined): void {
+  for (const user of users?.kind === "map" ? users.members().values() : []) {
+    const password = user.kind === "map" ? user.members().get("password") : undefined;
+    if (password === undefined) continue;
+
+    throw new FileError(
+      password,
+      "this file has the sections of an import, and --under would store this password as a key: omit --under, or remove the users",
+    );
+  }
 }
 
 const dumpMembers = ["header", "kvs", "more", "count"];
@@ -88,7 +107,7 @@ class Collector {
   readonly #found = new Map<string, FileKey>();
 
   constructor(prefix: string, budget: KeyBudget) {
-    this.#prefix = prefix;
+    this.#prefix = withSlash(prefix);
     this.#budget = budget;
   }
 
@@ -116,10 +135,8 @@ class Collector {
   }
 
   #prefixed(path: string): string {
-    const hasSeparator = this.#prefix.endsWith("/") || path.startsWith("/");
-
     // Unlike a concatenation, this makes one flat string, without a node for each of its parts.
-    return [this.#prefix, path].join(hasSeparator ? "" : "/");
+    return [this.#prefix, path.startsWith("/") ? path.slice(1) : path].join("");
   }
 
   #add(entry: FileKey): void {

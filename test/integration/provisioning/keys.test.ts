@@ -123,6 +123,7 @@ describe("keys in a file", { timeout }, () => {
 
     await ctl.import(await ctl.run("export /u/"), "--under /u2");
     assert.equal(await ctl.run("get --prefix /u2/"), "/u2/u/db/host\na\n/u2/u/db/port\n1\n");
+    assert.doesNotMatch(await ctl.import("db: {host: b}", "--under /u --prune /u --dry-run"), /\/u2/);
     await ctl.refuses("a: b", "--under=", /--under needs a prefix/);
   });
 

@@ -23,6 +23,7 @@ import { type Batch, ConflictError, writeBatch } from "../../../provision/cluste
 import type { Content } from "../../../provision/file/content.ts";
 import { FileError } from "../../../provision/file/node.ts";
 import { readFiles } from "../../../provision/file/read-files.ts";
+import { withSlash } from "../../../provision/file/under-prefix.ts";
 import { ignoreBrokenPipes } from "../../../runtime/process/stdio.ts";
 import type { SpareMemory } from "../../../runtime/spare-memory.ts";
 import type { CtlCall } from "../call.ts";
@@ -58,12 +59,15 @@ export async function importFiles(call: CtlCall): Promise<undefined> {
   const { args, flags, io } = call;
   if (args.length === 0) badArguments("import needs a file, or - for standard input");
 
-  const prefixes = flags.strings("prune").map((prefix) => toBinaryKey(bytesOf(prefix)));
-  if (prefixes.includes("")) badArguments("--prune needs a prefix that is not empty");
+  const pruned = flags.strings("prune").map((prefix) => toBinaryKey(bytesOf(prefix)));
+  if (pruned.includes("")) badArguments("--prune needs a prefix that is not empty");
 
   // An unset variable must not make a copy overwrite its original.
   const under = flags.isGiven("under") ? toBinaryKey(bytesOf(flags.string("under"))) : undefined;
   if (under === "") badArguments("--under needs a prefix that is not empty");
+
+  // With `--under /app --prune /app`, the file says nothing about /apple.
+  const prefixes = pruned.map((prefix) => (prefix === under ? withSlash(prefix) : prefix));
 
   const options = await call.clientOptions();
   call.checkFormatIsSimpleOrJson();
