@@ -70,7 +70,8 @@ function parse(text: string, name: string, options: OneDocumentOptions): OneDocu
 
   // A value that starts with "!" would lose its first word as an unknown tag.
   const error = document.errors[0] ?? document.warnings.find(({ code }) => code === "TAG_RESOLVE_FAILED");
-  if (error?.code === "MULTIPLE_DOCS") throw invalidAt(error.pos[0], "expected one YAML document");
+  if (error?.code === "MULTIPLE_DOCS")
+    throw invalidAt(error.pos[0], 'expected one YAML document: remove this "---", or split the file');
   if (error) {
     const { line } = lineCounter.linePos(error.pos[0]);
     const { lineStarts } = lineCounter;

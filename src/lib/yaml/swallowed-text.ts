@@ -24,6 +24,8 @@ const isPlain = ({ type }: Scalar): boolean => type === "PLAIN" || type === unde
 
 /** More than the space that anyone puts between "?" and its key. */
 const lookBehindLength = 200;
+/** Comments, an anchor and a tag may follow the "?". */
+const explicitKeyStart = /(?:^|[\s[{,])\?(?:\s+(?:#.*$|[&!]\S*))*(?![\s\S])/m;
 
 /**
  * Whether an unquoted key runs over several lines to its colon. Within brackets, a `//` comment joins the
@@ -34,7 +36,7 @@ export function hasMultilineKey({ key, value }: Pair, text: string): boolean {
 
   const [start, end] = key.range;
   if (!/[\r\n]/.test(text.slice(start, end))) return false;
-  return !/(?:^|[\s[{,])\?$/.test(text.slice(Math.max(0, start - lookBehindLength), start).trimEnd());
+  return !explicitKeyStart.test(text.slice(Math.max(0, start - lookBehindLength), start).trimEnd());
 }
 
 export const multilineKeyProblem =

@@ -103,6 +103,12 @@ describe("YAML's punctuation", () => {
       ["keys:\n  /a: >5\n  /b: 1", /:2:7: .* this one is empty/],
       ["{keys: {\n  //old\n  /a: 1}}", /:2:3: an unquoted key must be on one line/],
       ['{keys: {/* old */ "/a": 1}}', /has a comment/],
+      ["{'keys': {/*prod*/ '/a': 1}}", /has a comment/],
+      ['{keys: {/*prod*/"/a": 1}}', /has a comment/],
+      ["{keys: {\n//old: 1,\n/a: 1}}", /has a comment/],
+      ["{keys: {/a: 81 // was 80\n}}", /has a comment/],
+      ["keys:\n  /a\u00a0: 1", /no-break space/],
+      ["keys:\n  /a: 1\n  \ufeff/b: 1", /byte order mark/],
       ["keys:\n  /a:\n    b:\u00a01", /:3:5: this line has a no-break space/],
       ["keys:\n  /a:\n  \u00a0\u00a0b: 1", /:3:3: this line has a no-break space/],
       ["keys:\n  /a:\u00a01\n  /b: 2", /:2:3: this line has a no-break space/],
@@ -117,6 +123,9 @@ describe("YAML's punctuation", () => {
       'keys:\n  a: &m {x: , y: "{{ y }}"}\n  b: &q "1"\n  c: &p 2\n  d: *p\n  ? e\n    f\n  : 3\n  g: h:\u00a0i';
     const expected = { a: '{"x":null,"y":"{{ y }}"}', b: "1", c: "2", d: "2", "e f": "3", g: "h:\u00a0i" };
     assert.deepEqual(pairsOf(await read(text)), expected);
+
+    const paths = await read("keys: {/*: //cdn, /u: http://h/*, ? # comment\n  l\n  m : 1}");
+    assert.deepEqual(pairsOf(paths), { "/*": "//cdn", "/u": "http://h/*", "l m": "1" });
   });
 });
 
@@ -126,7 +135,7 @@ describe("a password", () => {
 
   it("is no placeholder, unless a variable holds it", async () => {
     const forms = ["{{ pw }}", "{{.Pw}}\n", "$pw", "$(PW)", "%PW%", "<%= pw %>", "((pw))", "op://a/b/c"];
-    for (const form of forms) {
+    for (const form of [...forms, "%env(PW)%", "%(pw)s", "@db.password@", "{cipher}ab"]) {
       await assert.rejects(passwordOf(form), /placeholder would be the password/, form);
       assert.equal(await passwordOf("${P}", form), form.trim());
     }

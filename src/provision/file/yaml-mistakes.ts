@@ -1,5 +1,5 @@
 /** Rejects valid YAML that does not mean what its author has evidently written. */
-import { isMap, isNode, isScalar, type Node, type Pair, visit } from "yaml";
+import { isCollection, isMap, isNode, isScalar, type Node, type Pair, visit } from "yaml";
 import {
   hasNoBreakSpace,
   noBreakSpaceProblem,
@@ -14,6 +14,9 @@ import {
   withUnusedAnchor,
 } from "../../lib/yaml/swallowed-text.ts";
 
+const commentProblem =
+  'this text has a comment or a missing comma: a comment starts with "#", and other text needs quotes';
+
 /** @throws Error that starts with `NAME:LINE:COLUMN`, and quotes no text. */
 export function checkPunctuation({ document, invalid }: OneDocument, text: string): void {
   const [anchored] = withUnusedAnchor(document);
@@ -26,7 +29,11 @@ export function checkPunctuation({ document, invalid }: OneDocument, text: strin
       if (problem) throw invalid(isNode(pair.key) ? pair.key : parent, problem);
     },
 
-    Scalar(_, scalar): void {
+    Scalar(_, scalar, ancestors): void {
+      const isInBrackets = ancestors.some((node) => isCollection(node) && node.flow === true);
+      if (isInBrackets && scalar.type === "PLAIN" && /\s\/[/*]/.test(scalar.source!))
+        throw invalid(scalar, commentProblem);
+
       const isMisspaced = scalar.type === "PLAIN" && hasNoBreakSpace(scalar.source!);
       if (isMisspaced && startsLine(text, scalar.range![0])) throw invalid(scalar, noBreakSpaceProblem);
 
@@ -53,9 +60,10 @@ function problemOf(pair: Pair, isInBraces: boolean, text: string): string | unde
   if (hasMultilineKey(pair, text)) return multilineKeyProblem;
 
   const plainKey = isScalar(key) && key.type === "PLAIN" ? key.source! : "";
-  if (isInBraces && /^\/[/*]\s|\s"[^"]*"$/.test(plainKey)) {
-    return 'this key has a comment or a missing comma: a comment starts with "#", and other text needs quotes';
-  }
+  if (isInBraces && /^\/\/|^\/\*(?:\s|.*\*\/)|\s(?:"[^"]*"|'[^']*')$/s.test(plainKey)) return commentProblem;
+  if (plainKey.endsWith("\u00a0")) return noBreakSpaceProblem;
+  if (plainKey.includes("\ufeff"))
+    return "this key has a byte order mark, as from joining two files: remove it";
 
   if (value !== null) return undefined;
   return `expected a colon, a space and a value after each key of a map: add them, or ${quoteIt}`;
