@@ -1,5 +1,6 @@
 /** Applies the changes of roles and users beside other clients, which may make the same ones. */
-import { hasReason } from "../../codec/errors/etcd-error.ts";
+import { ClientError } from "../../client/client-error.ts";
+import { GrpcCode, hasReason } from "../../codec/errors/etcd-error.ts";
 import type { Accounts } from "../file/content.ts";
 import {
   type AccountChange,
@@ -9,12 +10,16 @@ import {
   planAccounts,
 } from "./plan-accounts.ts";
 
+/** How often a change may get no response, as from a member that has frozen. */
+const lostResponsesMax = 3;
+
 export class AccountQueue {
   readonly #store: AccountStore;
   readonly #accounts: Accounts;
   readonly #caller: string | undefined;
   #pending: AccountChange[];
   #count: number;
+  #lostResponses = 0;
 
   /** `changes` are the result of `planAccounts` for the other arguments. */
   constructor(
@@ -49,13 +54,15 @@ export class AccountQueue {
       await change.apply();
       return true;
     } catch (error) {
-      if (!isAlreadyMade(change, error)) throw error;
+      const mayRepeat = lacksResponse(error) && ++this.#lostResponses <= lostResponsesMax;
+      if (!mayRepeat && !isAlreadyMade(change, error)) throw error;
 
       const replanned = await planAccounts(this.#store, only(change, this.#accounts), this.#caller);
-      const isUndone = replanned.some(
+      const isMissing = replanned.some(
         ({ action, detail }) => action === change.action && detail === change.detail,
       );
-      if (isUndone) throw error;
+      if (mayRepeat) return isMissing ? this.apply(change) : true;
+      if (isMissing) throw error;
 
       const others = this.#pending.filter(({ kind, name }) => kind !== change.kind || name !== change.name);
       this.#count += replanned.length + others.length - this.#pending.length - 1;
@@ -64,6 +71,10 @@ export class AccountQueue {
     }
   }
 }
+
+const lacksResponse = (error: unknown): boolean =>
+  error instanceof ClientError &&
+  (error.code === GrpcCode.deadlineExceeded || error.code === GrpcCode.unavailable);
 
 function isAlreadyMade({ action, detail }: Change, error: unknown): boolean {
   const deletesAccount = action === "delete" && detail === undefined;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import { ClientError } from "../../client/client-error.ts";
 import { errors } from "../../codec/errors/table.ts";
 import { readObject } from "../file/read-files.ts";
 import { AccountQueue } from "./account-queue.ts";
@@ -42,4 +43,24 @@ it("a change that another client has made and undone is a conflict", async () =>
 
   const queue = new AccountQueue(store, accounts, "", await planAccounts(store, accounts, ""));
   await assert.rejects(queue.apply(queue.take()), /role name already exists/);
+});
+
+it("a change without a response is repeated only if the cluster lacks it, and not for ever", async () => {
+  const attemptsWith = async (appliedAt: number) => {
+    let attempts = 0;
+    const store = {
+      permissionsOf: async () => (attempts >= appliedAt ? new Map() : undefined),
+      async addRole() {
+        attempts++;
+        throw new ClientError(errors.contextDeadlineExceeded());
+      },
+    };
+    const accounts = readObject("file", { roles: { r: [] } }, {});
+    const queue = new AccountQueue(store, accounts, "", await planAccounts(store, accounts, ""));
+    return [await queue.apply(queue.take()).catch(() => "failed"), attempts];
+  };
+
+  assert.deepEqual(await attemptsWith(1), [true, 1]);
+  assert.deepEqual(await attemptsWith(2), [true, 2]);
+  assert.deepEqual(await attemptsWith(100), ["failed", 4]);
 });
