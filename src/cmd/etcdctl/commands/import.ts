@@ -96,7 +96,9 @@ function checkPrefixes({ keys }: Content, prefixes: readonly string[]): void {
   if (unused === undefined) return;
 
   const problem = `--prune ${displayKey(unused)}: the files have no key below this prefix`;
-  throw new Exit(ExitCode.invalidInput, `${problem}. To delete all of its keys, use del --prefix`);
+  const example = keys[0] === undefined ? "" : `; their first is ${displayKey(keys[0].key)}`;
+  const remedy = "Correct the prefix. Only if you mean to delete all of its keys, use del --prefix";
+  throw new Exit(ExitCode.invalidInput, `${problem}${example}. ${remedy}`);
 }
 
 async function makePlan(
