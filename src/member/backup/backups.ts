@@ -191,6 +191,8 @@ async function startWriter(
     local: { readKeyIds: () => enqueue(readKeyIds), requireWritable },
     server: {
       get isLeaderReady() {
+        // A restored store is not seeded, so no recovery point may precede the seed.
+        if (server.availability.awaitsSeed) return false;
         return server.isLeader && server.store.position.appliedTerm === server.log.term;
       },
       get lacksLeader() {

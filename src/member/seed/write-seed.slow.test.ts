@@ -7,6 +7,7 @@ import { recordingWal, startTestServer, type TestServer } from "../../../test/fr
 import { configFromObject } from "../../config/from-object.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { Prng } from "../../lib/testing/prng.ts";
+import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { shareOf } from "../../lib/testing/share.ts";
 import { enableAuthAtStartup } from "../../server/auth/enable-at-startup.ts";
 import { fakeAuthentication } from "../../server/auth/testing/fake-tokens.ts";
@@ -123,6 +124,18 @@ describe("writeSeed", () => {
     );
     assert.equal(hashOf(test, "app"), "mine");
     assert.deepEqual(test.server.auth.state.user("app")!.roles, ["root"]);
+  });
+
+  it("names the users that only the store has", async () => {
+    const test = await start();
+    const user = { name: "former", hashedPassword: btoa("p") };
+    await drive(test, test.server.proposeAndWait(proposalOf(authUserAdd, user)));
+
+    const logger = recordingLogger();
+    const seed = await seedOf({ keys: { a: "1" }, users: { app: { password: "p" } } });
+    await drive(test, writeSeed(test.server, seed, logger, new AbortController().signal));
+    const warning = logger.lines.find(({ message }) => message.includes("users that the seed lacks"));
+    assert.deepEqual(warning?.fields, { users: ["former"] });
   });
 
   it("writes nothing more once another write has raised the revision", async () => {

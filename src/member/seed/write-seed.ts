@@ -8,6 +8,7 @@ import { sleep } from "../../lib/sleep.ts";
 import { planAccounts } from "../../provision/cluster/plan-accounts.ts";
 import { FileError } from "../../provision/file/node.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
+import { rootName } from "../../state/auth/caller.ts";
 import { txn } from "../../state/requests/kv/txn.ts";
 import type { ProposedRequest } from "../../state/requests/request-kind.ts";
 import { localAccounts } from "./local-accounts.ts";
@@ -39,7 +40,10 @@ export async function writeSeed(
         throw new ConfigError(`--seed-file: ${messageOf(error)}`, { settings: ["seedFile"] });
       if (!(error instanceof EtcdError)) throw error;
 
-      logger.warn("failed to write the seed; retrying", { error: error.message });
+      logger.warn("failed to write the seed; retrying", {
+        error: error.message,
+        remedy: "if that lasts, start without --seed-file, remove the cause, and use `etclite ctl import`",
+      });
       await sleep(server.clock, retryMs, signal);
     }
   }
@@ -75,6 +79,13 @@ async function writeAsLeader(server: EtcdServer, seed: Seed, logger: Logger): Pr
     logger.warn("the seed kept the passwords of existing users", {
       users: keptPasswords.map(([name]) => name),
     });
+
+  const otherUsers = auth.state.userNames().filter((name) => name !== rootName && !seed.users.has(name));
+  if (otherUsers.length > 0)
+    logger.warn("the store has users that the seed lacks, as from an interrupted start", {
+      users: otherUsers,
+    });
+
   for (const warning of seed.warnings) logger.warn(warning);
   if (seed.users.size > 0 && !auth.enabled)
     logger.warn("the seed has users, but authentication is disabled", {

@@ -211,6 +211,19 @@ describe("seed-file", () => {
     assert.equal(await firstRead(member), "red");
   });
 
+  it("precedes the first recovery point", { timeout }, async () => {
+    const target = scratchDir("seed-backup");
+    const users = Object.fromEntries([..."abcdefgh"].map((name) => [name, { password: name }]));
+    const settings = { "backup-to": target, "backup-delay": "200ms", "bcrypt-cost": 10 };
+    const { cluster, member } = await siteOf(1, { keys: { "/color": "blue" }, users }, settings);
+    await cluster.startAll();
+
+    const files = () => readdirSync(target, { recursive: true, encoding: "utf8" });
+    await eventually("the backup has started", () => files().some((name) => name.endsWith(".db")));
+    await member.stop();
+    assert.match((await utl("backups", `--from=${target}`)).stdout, /revisions 2 to/);
+  });
+
   it("is an option of Etcd.start, and writes 10,000 keys in one revision", { timeout }, async () => {
     const seedFile = join(scratchDir("seed"), "a,b.json");
     writeFileSync(seedFile, inputOf(entries("/config/", 10_000, "v".repeat(100))));
