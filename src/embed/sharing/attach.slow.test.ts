@@ -108,7 +108,7 @@ describe("a start on a directory that is in use", () => {
     await holder.run(`
       for (const dir of ["member", "processes"]) {
         fs.readFileSync(${JSON.stringify(dataDir)} + "/" + dir + "/lock");
-        fs.truncateSync(${JSON.stringify(dataDir)} + "/" + dir + "/lock.pid");
+        fs.rmSync(${JSON.stringify(dataDir)} + "/" + dir + "/lock.pid");
       }`);
 
     await using guest = await StoreProcess.start({ dataDir });
