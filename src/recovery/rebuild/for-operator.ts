@@ -69,7 +69,7 @@ async function considerSnapshot(
   if (appliedIndex < ownIndex) return options.onWarning(`${finding}. It may have the keys that are lost`);
 
   throw new Error(
-    `${repair.reason}. ${finding}. Restore it with \`etclite utl snapshot restore ${snapshot.path} --data-dir NEW-DIRECTORY\` ` +
+    `${repair.reason}. ${finding}. Restore it with \`etclite utl snapshot restore ${snapshot.path} --data-dir NEW-DIRECTORY --bump-revision 1000000000 --mark-compacted\` ` +
       "and the member's flags, and start on that directory. To repair without it, move it out of the data directory",
   );
 }

@@ -73,7 +73,11 @@ export class Operator {
         () => this.utl("repair", "--data-dir", this.#member.dataDir),
       ],
       ["force", size === 1 && text.includes("--force-new-cluster"), () => this.force()],
-      ["restore", size === 1 && /restore a (backup|snapshot)/i.test(text), restore],
+      [
+        "restore",
+        size === 1 && /restore a (backup|snapshot)|`etclite utl snapshot restore /i.test(text),
+        restore,
+      ],
     ];
   }
 
