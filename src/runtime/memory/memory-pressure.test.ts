@@ -66,6 +66,15 @@ describe("PressureCollector", () => {
     assert.equal(seen.usedMiB, 50);
   });
 
+  it("leaves the last 8 MiB for one batch, however much data is live", () => {
+    const { seen, running } = start(119, 119);
+    running.usedBytes();
+    seen.usedMiB = 121;
+    running.usedBytes();
+    running.stop();
+    assert.deepEqual([seen.usedMiB, seen.collections], [119, 2]);
+  });
+
   it("repeats a requested collection only after a pause, or if the garbage since is all that is in the way", () => {
     const { clock, seen, running } = start(70, 70);
     const collectionsAfter = (pauseMs: number, grownMiB: number, wantedMiB = 70) => {

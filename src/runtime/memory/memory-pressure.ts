@@ -22,6 +22,8 @@ const growthFraction = 1 / 64;
 const overLimitGrowthFraction = 1 / 8;
 /** Between batches of work, memory is polled as if it grew at this rate. */
 const burstBytesPerMs = 4 * 1024 * 1024;
+/** One batch can allocate the largest value and its copies. The kernel needs a part of the limit too. */
+const unpolledBytesMax = 8 * 1024 * 1024;
 /** Collections on request take at most this fraction of the time while they are not likely to help. */
 const repeatedFractionMax = 1 / 5;
 
@@ -179,7 +181,7 @@ export class PressureCollector implements MemoryGauge {
     if (this.#liveBytes > limitBytes) return this.#liveBytes * (1 + overLimitGrowthFraction);
 
     const fromBytes = Math.max(collectAboveBytes, this.#liveBytes);
-    return fromBytes + (limitBytes - fromBytes) / 3;
+    return Math.min(fromBytes + (limitBytes - fromBytes) / 3, limitBytes - unpolledBytesMax);
   }
 
   #hasGrown(fromBytes: number, toBytes: number): boolean {

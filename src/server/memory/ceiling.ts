@@ -13,6 +13,8 @@ import { RecentMinimum } from "./recent-minimum.ts";
 const marginBytesMin = 10 * MiB;
 /** In a cluster, it also holds the entries that peers send without asking, and their copies. */
 const peersBytes = 6 * MiB;
+/** A large read does not know the size of its next step, and so leaves at least this much of the limit. */
+const readMarginBytesMin = 12 * MiB;
 const aloneBytesMax = 4 * MiB;
 
 // Fractions of the limit.
@@ -164,7 +166,8 @@ export class MemoryCeiling {
     if (gauge === undefined) return this.#fitsByEstimate(growth);
 
     const marginBytes = growth.isSmall ? this.#marginBytes(smallMarginFraction) : 0;
-    if (this.#isAtMost(marginBytes - growth.bytes, gauge)) return true;
+    const bytes = growth.isSmall || growth.bytes > 0 ? growth.bytes : this.#unknownStepBytes;
+    if (this.#isAtMost(marginBytes - bytes, gauge)) return true;
 
     this.#releaseLater();
     return false;
@@ -200,6 +203,11 @@ export class MemoryCeiling {
   staysCritical(): boolean {
     const { gauge } = this.#settings;
     return gauge !== undefined && !this.#isAtMost(this.#marginBytes(criticalMarginFraction), gauge);
+  }
+
+  get #unknownStepBytes(): number {
+    const { limitBytes } = this;
+    return Math.max(0, usualCeilingOf(limitBytes, this.#owner.hasPeers()) + readMarginBytesMin - limitBytes);
   }
 
   /** The margins shrink in proportion when a raised ceiling leaves the system less than usual. */

@@ -210,6 +210,20 @@ describe("a large read", () => {
     assert.equal(read.state, "done");
   });
 
+  it("that holds little waits for what its next step needs", async () => {
+    const test = setUp({ state: 111 });
+    const stream = { peer: {}, cancelled: false };
+    const steps = test.heavyWork.read(stream, [undefined].values(), { bytes: 0, neededBytes: 6 * MiB });
+    assert.ok(steps.next().value instanceof Promise);
+  });
+
+  it("stops 12 MiB below the smallest limit", async () => {
+    const test = setUp({ state: 30, limit: 64 });
+    test.read(48);
+    await test.pass(500);
+    assert.equal(test.used.peak, 53);
+  });
+
   it("frees its memory when it is cancelled while it waits", async () => {
     const test = setUp({ state: 80 });
     const read = test.read(48);

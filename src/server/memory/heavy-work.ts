@@ -161,10 +161,11 @@ export class HeavyWork {
 
   #growthOfRead(sender: Sender, held: ReadSize): GrowthOf {
     return () => {
-      const isLight = held.bytes <= smallReadBytes && !this.#jobBytes.has(sender);
+      const bytes = Math.max(held.bytes, held.neededBytes);
+      const isLight = bytes <= smallReadBytes && !this.#jobBytes.has(sender);
       if (isLight) return undefined;
 
-      const isSmall = Math.max(held.bytes, held.neededBytes) <= smallWorkBytesMax;
+      const isSmall = bytes <= smallWorkBytesMax;
       if (!isSmall) this.#largeReadMs = this.#clock.monotonicMs();
       return this.#growthOf(sender, held.neededBytes, held.bytes, isSmall);
     };

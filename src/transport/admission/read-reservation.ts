@@ -29,7 +29,7 @@ export class ReadReservation {
   readonly budget: ReadBudget | undefined;
   /** Size of the request plus the data read so far. */
   bytes: number;
-  /** Set by a read that only measures: what its caller will reserve. The read waits until that fits. */
+  /** What its next step, or the caller of a read that only measures, will take. It waits until that fits. */
   neededBytes = 0;
   isEnded = false;
   /** Set while a streaming read waits for its client, so that another read can have the turn. */

@@ -30,6 +30,9 @@ const noRows = new Uint8Array(0);
 const batchRows = 1024;
 const batchBytes = 256 * 1024;
 
+/** After a large value, the next batch and its message wait for memory. */
+const neededAfter = ({ length }: Uint8Array): number => (length > 2 * batchBytes ? 2 * length : 0);
+
 export const rangeStreamMethod: RpcMethod = {
   path: "/etcdserverpb.KV/RangeStream",
   access: "in the handler",
@@ -84,6 +87,7 @@ function streamRows(server: ServerView, call: GrpcCall, request: RangeRequest, r
       if (batch.value) {
         const rows = waiting;
         waiting = batch.value.bytes;
+        reservation.neededBytes = neededAfter(waiting);
         if (rows.length > 0 && !call.write(encodeRangeStreamRows(rows))) return false;
       }
       yield undefined;
