@@ -171,6 +171,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> {
       hasPeers,
       exceedsStateLimit: () => this.stateLimit.isExceeded,
       releaseCaches: () => this.#releaseForShortage(),
+      postponeWriter: (msMax) => this.machine.storage.writer.postpone(msMax),
     });
     this.heavyWork = heavyWork;
     const machine = new StateMachine(options, this.#stateObserver());

@@ -50,7 +50,7 @@ export interface ServerView extends ClusterSource {
   readonly logger: Logger;
   readonly heavyWork: Pick<
     HeavyWork,
-    "start" | "run" | "steps" | "read" | "restartableRead" | "reserve" | "hold"
+    "start" | "run" | "steps" | "read" | "restartableRead" | "reserve" | "hold" | "beforeWriter"
   >;
   readonly pendingProposals: number;
   /** `--audit-log`. */

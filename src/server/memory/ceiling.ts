@@ -59,6 +59,8 @@ export interface MemoryOwner {
   exceedsStateLimit(): boolean;
   /** Writes those changes, and frees what the member keeps only for speed. */
   releaseCaches(): void;
+  /** @see StoreWriter.postpone */
+  postponeWriter(msMax: number): () => void;
 }
 
 export interface Growth {

@@ -17,7 +17,7 @@ function setUp({
   hasPeers = false,
 } = {}) {
   const clock = new FakeClock();
-  const used = { state, work: 0, garbage: 0, caches: 0, unwritten: 0, peak: 0 };
+  const used = { state, work: 0, garbage: 0, caches: 0, unwritten: 0, peak: 0, isWriterWaiting: false };
   const usedBytes = () => (used.state + used.work + used.garbage + used.caches) * MiB;
   const gauge = { usedBytes, liveBytes: usedBytes, collect: () => Object.assign(used, { garbage: 0 }) };
   const settings = {
@@ -30,6 +30,10 @@ function setUp({
     hasPeers: () => hasPeers,
     exceedsStateLimit: () => hasTooManyLeases,
     releaseCaches: () => Object.assign(used, { caches: 0 }),
+    postponeWriter() {
+      used.isWriterWaiting = true;
+      return () => Object.assign(used, { isWriterWaiting: false });
+    },
   });
 
   function allocate(size: number) {
@@ -423,6 +427,19 @@ describe("a reservation", () => {
     await test.pass(40);
     assert.deepEqual([calls[1]!.state, calls[1]!.peer.account.waitingRequests], ["running", 0]);
   });
+});
+
+it("the writer thread waits for a large response only if both do not fit", () => {
+  const waits = (size: number, options) => {
+    const { heavyWork, used } = setUp(options);
+    heavyWork.beforeWriter(size * MiB);
+    return used.isWriterWaiting;
+  };
+  const full = { state: 112 };
+  assert.deepEqual(
+    [waits(8, full), waits(8, { state: 100 }), waits(0.5, full), waits(100, { isMeasured: false })],
+    [true, false, false, false],
+  );
 });
 
 describe("jobs on a member without spare memory", () => {

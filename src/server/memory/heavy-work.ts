@@ -26,6 +26,8 @@ export const lightResponseBytesMax = 4 * KiB;
 const unknownJobBytes = 8 * MiB;
 /** How long apply waits for local work to free the memory that a committed entry needs. */
 const applyWaitMsMax = 1_000;
+/** How long the writer thread waits for the encoding of a response. Other writes may wait with it. */
+const writerWaitMsMax = 2_000;
 
 const unlimited: MemorySettings = {
   limitBytes: Number.POSITIVE_INFINITY,
@@ -37,6 +39,7 @@ const noOwner: MemoryOwner = {
   hasPeers: () => false,
   exceedsStateLimit: () => false,
   releaseCaches() {},
+  postponeWriter: () => () => {},
 };
 
 export interface JobOptions {
@@ -57,6 +60,7 @@ type WorkClock = Pick<Clock, "monotonicMs" | "after" | "nextIteration">;
 
 export class HeavyWork {
   readonly #clock: WorkClock;
+  readonly #owner: MemoryOwner;
   readonly #ceiling: MemoryCeiling;
   readonly #waits: MemoryWaits;
   readonly #queue: JobQueue;
@@ -68,6 +72,7 @@ export class HeavyWork {
 
   constructor(clock: WorkClock, settings = unlimited, owner = noOwner) {
     this.#clock = clock;
+    this.#owner = owner;
     this.#ceiling = new MemoryCeiling(settings, clock, owner);
     this.#waits = new MemoryWaits(this.#ceiling, clock);
     this.#limiter = new StepLimiter(this.#ceiling, this.#waits);
@@ -198,6 +203,16 @@ export class HeavyWork {
     } finally {
       release();
     }
+  }
+
+  /**
+   * For an applied write whose response holds much memory, and whose changes take the writer thread `bytes`.
+   * If both do not fit, the writer waits until the returned function is called.
+   */
+  beforeWriter(bytes: number): () => void {
+    const usedBytes = this.#ceiling.measure();
+    const fits = usedBytes === undefined || bytes <= smallWorkBytesMax || this.#ceiling.mayFit(bytes);
+    return fits ? () => {} : this.#owner.postponeWriter(writerWaitMsMax);
   }
 
   /** Reserves `bytes` whether or not they fit, and returns an idempotent function that releases them. */

@@ -80,6 +80,22 @@ const entry: Entry = {
 };
 const full = new Error("no space left");
 
+describe("a postponed write", () => {
+  for (const end of ["is released", "runs out of time"]) {
+    it(`starts once the postponement ${end}`, async () => {
+      const { backend, writer, clock, put } = setUp();
+      const release = writer.postpone(1000);
+      for (let count = 0; count < 5; count++) put();
+      await clock.advance(900);
+      assert.notEqual(backend.lastIndex, 5);
+
+      if (end === "is released") release();
+      await clock.advance(end === "is released" ? 0 : 200);
+      assert.equal(backend.lastIndex, 5);
+    });
+  }
+});
+
 describe("a memtable that may wait for a minute", () => {
   const limits = {
     memtableBytes: 1e6,

@@ -40,9 +40,11 @@ const smallTxnOpsMax = 16;
  * What apply takes for an operation, and what it adds, besides the pairs, for one that returns a key or a
  * range.
  */
-const appliedBytes = { op: 512, key: 192, range: 832 };
+const appliedBytes = { op: 512, key: 320, range: 832 };
 /** What the encoding of an operation's response takes. */
 const encodedOpBytes = 256;
+/** What the writer thread takes for an operation's change. */
+const writtenOpBytes = 512;
 /** The codes of a wait that the log has not completed. */
 const stalledCodes: readonly GrpcCode[] = [
   GrpcCode.unavailable,
@@ -204,7 +206,8 @@ function proposeTxn(
       return;
     }
 
-    const chunks = encodeInJob(server, server.header(), response!, job);
+    const resumeWriter = server.heavyWork.beforeWriter((job?.ops ?? 0) * writtenOpBytes);
+    const chunks = encodeInJob(server, server.header(), response!, job, resumeWriter);
     if (hasOmittedRows(response!)) {
       reservation?.end();
       respondWithOmittedRows(server, call, chunks);
@@ -302,6 +305,7 @@ function* encodeInJob(
   header: HeaderFields,
   response: TxnResponse,
   job: TxnJob | undefined,
+  onEnd?: () => void,
 ): Steps<ResponseChunk[]> {
   const release = server.heavyWork.hold((job?.ops ?? 0) * encodedOpBytes);
   try {
@@ -309,6 +313,7 @@ function* encodeInJob(
   } finally {
     release();
     job?.end();
+    onEnd?.();
   }
 }
 
