@@ -40,7 +40,7 @@ const smallTxnOpsMax = 16;
  * What apply takes for an operation, and what it adds, besides the pairs, for one that returns a key or a
  * range.
  */
-const appliedBytes = { op: 512, key: 192, range: 832 };
+const appliedBytes = { op: 512, key: 448, range: 832 };
 /** What the encoding of an operation's response takes. */
 const encodedOpBytes = 256;
 /** What the writer thread takes for an operation's change. */
