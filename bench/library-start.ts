@@ -1,6 +1,6 @@
 /**
  * Compares the start of an embedded server with spawning etcd: `bun bench/library-start.ts [options]`, after
- * `npm run pack`. With `--page`, it replaces its own section of the performance page, and no other.
+ * `npm run pack`. With `--page`, it replaces its own section of docs/reference/benchmarks.md.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

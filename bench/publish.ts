@@ -11,7 +11,7 @@ import { withHeadline } from "./headline.ts";
 
 const recordingPath = "bench/recorded.json";
 const chartPath = "docs/reference/performance.svg";
-const pagePath = "docs/reference/performance.md";
+const pagePath = "docs/reference/benchmarks.md";
 const resultsHeading = "## Results\n";
 /** Starts the part of the page that no recording writes. */
 const othersHeading = "## Other measurements\n";
@@ -30,7 +30,7 @@ export function describeBuild(version: string): string {
   return `${/^etclite Build: .*/m.exec(version)![0]}.`;
 }
 
-/** Saves the samples, and replaces the results on the performance page with `tables`. */
+/** Saves the samples, and replaces the results on the page of benchmarks with `tables`. */
 export function record(recording: Recording, tables: string): void {
   write(recordingPath, `${JSON.stringify(recording, null, 2)}\n`);
 
@@ -41,7 +41,7 @@ export function record(recording: Recording, tables: string): void {
   write(pagePath, `${introduction}${results}\n${othersHeading}${others}`);
 }
 
-/** Adds or replaces a section of the performance page. It precedes the results, so `record` keeps it. */
+/** Adds or replaces a section of the page of benchmarks. It precedes the results, so `record` keeps it. */
 export function recordSection(title: string, text: string): void {
   const heading = `## ${title}\n`;
   const sections = read(pagePath)

@@ -66,7 +66,7 @@ ${commonHelp}
   --minutes N     duration of the quiet, aging or shared-log-size load on each server (default 10)
   --quick         smoke test: one round with a tenth of the requests and keys
   --goals         print only the metrics that have a goal; exit with status 1 unless all are met
-  --page          also record the results, and regenerate docs/reference/performance.md and the README's figures
+  --page          also record the results, and regenerate docs/reference/benchmarks.md and the README's figures
   --json FILE     also write the results to FILE as JSON
 
 Options of cold and applications:
@@ -80,6 +80,7 @@ Options of cold and applications:
   --peer-latency MS     one-way latency between members (default 0)`);
   process.exit(0);
 }
+if (options.page && options.quick) throw new Error("--page records measurements, and --quick is a smoke test");
 
 function listOption(option: "workloads" | "shapes", known: readonly string[]): string[] {
   const names = [...new Set(options[option]?.split(","))];
@@ -182,8 +183,7 @@ const goals = context.results.goals();
 console.log(options.goals ? goals.text : tables);
 if (options.page) {
   const { stdout } = await mustExec(etclite.binary, ["--version"]);
-  const caveat = options.quick ? " A smoke test, not a measurement." : "";
-  const run = `${describeBuild(stdout)} Rounds: ${context.rounds}.${caveat}`;
+  const run = `${describeBuild(stdout)} Rounds: ${context.rounds}.`;
   const origin = { commit: /^Git SHA: (.*)/m.exec(stdout)?.[1], date: new Date().toISOString().slice(0, 10) };
   const metrics = context.results.json();
   record({ source: [source, run], origin, metrics, againstFastetcd: againstFastetcd?.metrics }, tables);

@@ -1,6 +1,6 @@
 /**
  * Compares what an established client observes while thousands of others connect: `bun bench/storm.ts
- * [options]`. With `--page`, it replaces its own section of the performance page, and no other.
+ * [options]`. With `--page`, it replaces its own section of docs/reference/benchmarks.md.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";

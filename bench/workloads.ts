@@ -30,7 +30,7 @@ interface Workload {
   readonly run: (context: Context, selected: ReadonlySet<string>) => Promise<void>;
 }
 
-/** The workloads of docs/reference/performance.md, which run by default. */
+/** The workloads of docs/reference/benchmarks.md, which run by default. */
 export const publishedNames = [
   "kubernetes",
   "jit",

@@ -51,8 +51,8 @@ it("marks neither server in the README as the winner of a tie", () => {
   }
 });
 
-it("has the recorded benchmarks in the chart and on the performance page", () => {
+it("has the recorded benchmarks in the chart and on their page", () => {
   assert.ok(read("docs/reference/performance.svg") === chartOf(recording), "run bun bench/publish.ts");
-  const hasSource = read("docs/reference/performance.md").includes(recording.source.join("\n"));
-  assert.ok(hasSource, "the performance page is from another recording");
+  const hasSource = read("docs/reference/benchmarks.md").includes(recording.source.join("\n"));
+  assert.ok(hasSource, "the page of benchmarks is from another recording");
 });
