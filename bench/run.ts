@@ -80,7 +80,8 @@ Options of cold and applications:
   --peer-latency MS     one-way latency between members (default 0)`);
   process.exit(0);
 }
-if (options.page && options.quick) throw new Error("--page records measurements, and --quick is a smoke test");
+if (options.page && options.quick)
+  throw new Error("--page records measurements, and --quick is a smoke test");
 
 function listOption(option: "workloads" | "shapes", known: readonly string[]): string[] {
   const names = [...new Set(options[option]?.split(","))];
