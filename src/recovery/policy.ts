@@ -1,4 +1,4 @@
-/** Derives the recovery policy from a member's settings. docs/reference/recovery.md shows the results. */
+/** Derives the recovery policy from a member's settings. DECISIONS.md shows the results. */
 import { bootstrapsForCluster, listsOneMember } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
 import type { Policy } from "./facts.ts";

@@ -4,17 +4,16 @@ import { join } from "node:path";
 import { repository } from "./paths.ts";
 
 /**
- * Returns the script for a document, or for its section `## SECTION`. `sh` blocks are included verbatim. Any
- * other block must name a file in a first-line comment (`# hello.py`) and is written to that file. `ts`
- * blocks are left to the package suite, and `text` blocks are output or diagrams.
+ * Returns the script for a document, or for its section `## SECTION` or `### SECTION`. `sh` blocks are
+ * included verbatim. Any other block must name a file in a first-line comment (`# hello.py`) and is written
+ * to that file. `ts` blocks are left to the package suite, and `text` blocks are output or diagrams.
  * @throws Error if a block is neither, so that no block goes untested.
  */
 export function sessionOf(path: string, section?: string): string {
   const document = readFileSync(join(repository, path), "utf8");
-  const text =
-    section === undefined
-      ? document
-      : document.split(/^## /m).find((part) => part.startsWith(`${section}\n`));
+  const chapters = document.split(/^## /m);
+  const sections = [...chapters, ...chapters.flatMap((chapter) => chapter.split(/^### /m))];
+  const text = section === undefined ? document : sections.find((part) => part.startsWith(`${section}\n`));
   if (text === undefined) throw new Error(`${path} has no section "${section}"`);
   const blocks = [...text.matchAll(/^```(.*)\n([\s\S]*?)^```$/gm)];
   const fences = text.match(/^ *(```|~~~)/gm)?.length ?? 0;

@@ -1,6 +1,6 @@
 /**
  * Enumerates what `decide` does after a failure, for every result that its steps can have. The tests and the
- * tables of docs/reference/recovery.md share these paths.
+ * tables of ../DECISIONS.md share these paths.
  */
 import { type Config, ConfigError } from "../../config/config.ts";
 import { configFromObject } from "../../config/from-object.ts";

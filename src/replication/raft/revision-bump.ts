@@ -1,7 +1,14 @@
 /**
  * A revision bump, as in `etcdutl snapshot restore --bump-revision`, is the one operation by which a member
  * continues from data that may lack acknowledged writes: after a forced start, a lost WAL tail or a repair,
- * and when an operator prefers the data to a later backup.
+ * and when an operator prefers the data to a later backup. It raises the term too, because clients such as
+ * Patroni reject a term that has fallen.
+ *
+ * Revisions can still repeat where no bump happens, or two arrive at the same revision:
+ * - A member starts from old data, and its backup is unreachable or lacks the later writes too.
+ * - The only member that knows of a cluster's loss runs etcd, or the new leader does.
+ * - A single member loses its database and the record of a bump in its WAL, and so makes the same bump again.
+ * - Two members are forced, or one copy twice, while the backup is unreachable.
  */
 
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";

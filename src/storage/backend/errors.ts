@@ -7,7 +7,7 @@ export interface VersionId {
 }
 
 /**
- * The database is corrupt. `message` names the file and the row or page. docs/reference/data-loss.md
+ * The database is corrupt. `message` names the file and the row or page. docs/operations/corruption.md
  * describes what the server does.
  */
 export class BackendCorruptError extends CorruptionError {

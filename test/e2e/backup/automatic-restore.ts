@@ -302,7 +302,10 @@ const failures: Readonly<Record<string, Row>> = {
       await clone.serves("two");
     },
   },
-  "The process is killed during the restore": {
+};
+
+const others: Readonly<Record<string, Row>> = {
+  "a member that is killed during the restore restores again": {
     async run(site) {
       await site.loseDisks();
       await site.target.restrict("read-only");
@@ -316,7 +319,7 @@ const failures: Readonly<Record<string, Row>> = {
       await site.serves("one");
     },
   },
-  "The disk is lost again before a peer has joined": {
+  "a member that loses its disk again before a peer has joined restores the new history": {
     async run(site) {
       for (let round = 0; round < 3; round++) {
         await site.loseDisks();
@@ -326,9 +329,6 @@ const failures: Readonly<Record<string, Row>> = {
       }
     },
   },
-};
-
-const others: Readonly<Record<string, Row>> = {
   "a restore is recorded, and the backup continues without a second snapshot": {
     settings: { "initial-cluster-state": "auto" },
     async run(site) {
@@ -443,7 +443,10 @@ export async function checkAutomaticRestore(
   kind: string,
   createTarget: (name: string) => RestrictedTarget,
 ): Promise<void> {
-  const documented = documentedFailures("docs/operations/disaster-recovery.md");
+  const documented = documentedFailures(
+    "docs/operations/disaster-recovery.md",
+    "The automatic restore waits",
+  );
   assert.deepEqual(Object.keys(failures), documented, "every row of the failure table has a check");
   for (const [at, [name, { size = 1, settings, run }]] of Object.entries({
     ...failures,

@@ -1,6 +1,6 @@
 /**
  * The reasons for which a recovery may lose a readable write, repeat a revision or need an operator. None of
- * them excuses a state that the history never had. docs/reference/data-loss.md lists those of one fault.
+ * them excuses a state that the history never had.
  */
 
 /**
