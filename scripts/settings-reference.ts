@@ -14,6 +14,7 @@ import {
   removedFlags,
   replacementOf,
 } from "../src/config/removed-flags.ts";
+import { markdownTable } from "./markdown-table.ts";
 
 type Table = Readonly<Record<string, Option>>;
 
@@ -82,12 +83,6 @@ These flags are treated as their replacement, with a warning:
 ${markdownTable(["Flag", "Replacement"], renamed)}
 So are these, whose replacement has the same name without \`experimental-\`: ${graduated.join(", ")}.
 `;
-}
-
-function markdownTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  const line = (cells: readonly string[]) =>
-    `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |\n`;
-  return line(head) + line(head.map(() => "---")) + rows.map(line).join("");
 }
 
 /**
