@@ -43,16 +43,23 @@ for user in ada bob cy; do put /app/users/$user 10000; done
 put /app/jobs/1 50000
 etclite ctl del /app/jobs/1`;
 
-/** `npm start` still has the default ports, so the executable gets those of an example server. */
+/**
+ * The README runs both servers in the foreground. Here `npm start` keeps running on the default ports, so the
+ * executable gets those of an example server. Each is sent the README's requests.
+ */
 function readme(page: CodeBlocks): string {
+  const requests = page.take("kv/put");
   const executable = `unset ETCDCTL_ENDPOINTS
 ${page.write("edge.yml", "# edge.yml")}cat >> edge.yml <<END
 listen-client-urls: http://localhost:2379
 advertise-client-urls: http://localhost:2379
 listen-peer-urls: http://localhost:8380
 END
-${page.take("--config-file edge.yml")}ls -d gateway-1.etcd/member`;
-  return page.take("npm start") + executable.replaceAll("2379", "8379");
+${page.take("--config-file edge.yml").trimEnd()} 2> edge.log &
+until curl -sf -o /dev/null http://localhost:2379/health; do kill -0 $!; sleep 0.2; done
+ls -d gateway-1.etcd/member
+${requests}`;
+  return page.take("npm start") + requests + page.take("npm test") + executable.replaceAll("2379", "8379");
 }
 
 /** The watch runs in the background, so the script waits for its last event in the session's log. */
@@ -74,7 +81,9 @@ export const documents: readonly Document[] = [
       "npm start reports the installation": /^Installing dependencies.* done in \d+ s$/m,
       "npm start prints the console URL": /http:\/\/127\.0\.0\.1:\d+\/console/,
       "the executable uses the file's data directory": /^gateway-1\.etcd\/member$/m,
-      "curl reads the key": /"key":"greeting",.*"value":"hello"/,
+      "the write has the README's output": /\{"header":\{.*,"revision":"2",.*\}\}$/m,
+      "the read has the README's output, from both servers":
+        /(?:\{"header":\{.*\},"kvs":\[\{"key":"greeting",.*,"value":"hello"\}\],"count":"1"\}\n[\s\S]*){2}/,
       "npm test passes": /^This was the fast tier.*\n(?:\d+ skipped\n)?[1-9]\d* passed, 0 failed$/m,
     },
   },

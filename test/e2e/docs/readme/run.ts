@@ -126,7 +126,7 @@ function scriptOf({ path, script: build }: Document, ports: PortNames): string {
   const flags = `--listen-client-urls ${client} --advertise-client-urls ${client} --listen-peer-urls ${peer}`;
   const start = `npm start -- ${flags} &
 until curl -sf ${client}/health; do kill -0 $!; sleep 1; done`;
-  return script.replace(/^npm start(?= +#)/m, () => start);
+  return script.replace(/^npm start$/m, () => start);
 }
 
 function startProduction({ path, hasOwnServer }: Document, { client, peer }: PortNames): Promise<Production> {
