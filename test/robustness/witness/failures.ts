@@ -1,6 +1,6 @@
 /**
- * One scenario for each row of the failure table in docs/operations/witness.md. The caller then checks that
- * no write was lost.
+ * One scenario for each failure of a pair. The table in docs/operations/witness.md lists those that cost
+ * availability or writes, under the same names. The caller then checks that no write was lost.
  */
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";

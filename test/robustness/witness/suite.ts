@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- witness`: executes the failure table of docs/operations/witness.md, and measures the
- * witness's traffic.
+ * `npm run suite -- witness`: executes the failures of a pair, including those of docs/operations/witness.md,
+ * and measures the witness's traffic.
  */
 
 import assert from "node:assert/strict";
@@ -112,11 +112,11 @@ const scenarios = {
   "Wrong credentials are reported": wrongCredentials,
 };
 
-it("every row of the failure table has a scenario", () =>
-  assert.deepEqual(
-    Object.keys(failures),
-    documentedFailures("docs/operations/witness.md", "Failure results"),
-  ));
+it("every row of the failure table has a scenario", () => {
+  const documented = documentedFailures("docs/operations/witness.md", "Failure results");
+  assert.notEqual(documented.length, 0);
+  for (const failure of documented) assert.ok(failure in failures, failure);
+});
 
 describe("imitated providers:", () => {
   for (const [name, quirksOf] of Object.entries(providers)) {
