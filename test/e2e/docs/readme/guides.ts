@@ -238,11 +238,10 @@ function testing(page: CodeBlocks): string {
   return `${install}${page.write("greeting.test.mjs", "node:test")}${page.take("node --test")}
 ${page.write("failover.mjs", "// failover.mjs")}${page.take("node failover.mjs")}
 ${page.write("keys.yml", "/config/port")}${page.take("--seed keys.yml", "dev kill leader")}
-mkdir go python java
-(cd go; ${page.write("greeting_test.go", "package greeting")}${page.take("go mod init")})
-(cd python; ${page.write("test_greeting.py", "import pytest")}${page.take("python3 -m venv")})
-cd java; mkdir -p src/test/java
-${page.write("src/test/java/GreetingTest.java", "class GreetingTest")}${page.write("pom.xml", "<project")}
+cp -r ../etclite/examples/testing/. .
+(cd go; ${page.take("go mod init")})
+(cd python; ${page.take("python3 -m venv")})
+cd java
 ${page.take("mvn test")}`;
 }
 
