@@ -15,7 +15,6 @@ const otherPages: Readonly<Record<string, string>> = {
   "docs/operations/single-device.md": "the hosts suite runs it",
   "docs/operations/witness.md": "the hosts suite runs it",
   "docs/operations/k0s.md": "the k0s suite runs it",
-  "docs/operations/kubernetes-datastore.md": "its only command needs k3s",
   "docs/internals/releasing.md": "its only command is part of npm run release",
   "docs/clients/recipes.md": "the clients suite runs it",
   "docs/clients/from-redis.md": "the package suite runs it",
