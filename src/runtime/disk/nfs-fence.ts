@@ -3,7 +3,8 @@
  * the writes to a file whose own lock was lost, so the directory's lock does not suffice, and each file that
  * is written gets a shared flock(2) lock. That belongs to the descriptor, and ends when it is closed.
  *
- * A lock that cannot be taken fails nothing. Node and Deno without FFI take none.
+ * A lock that cannot be taken fails nothing. Node and Deno without FFI take none. The fence does not cover
+ * NFSv3, renames, deletions, backups, logs, or files that the host opens after it has returned.
  * @see "Lost locks" in fcntl(2).
  */
 import { readdirSync, readlinkSync, realpathSync, statfsSync } from "node:fs";

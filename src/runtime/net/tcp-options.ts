@@ -28,7 +28,7 @@ const probeOptionsByPlatform: Partial<Record<NodeJS.Platform, { interval: number
  *
  * `setKeepAlive` alone means ten probes 1 s apart on Bun and Node. The reset that follows them is lost in the
  * same outage, so the other end would wait on a connection that no longer exists.
- * @see "TCP keepalive" in docs/reference/platforms.md, for the values on each runtime.
+ * @see "TCP keepalive" in docs/reference/platforms.md, for the effect on each runtime.
  */
 export function enableKeepAlive(socket: Socket, idleMs: number): void {
   socket.setKeepAlive(true, idleMs, probeIntervalSeconds * 1000, probeCount);
