@@ -1,6 +1,6 @@
 /**
- * Which series must change by the same amount in etclite and etcd: all, except those listed here and in
- * docs/reference/metrics.md.
+ * Which series must change by the same amount in etclite and etcd: all, except those listed here.
+ * docs/reference/metrics.md has the differences that can affect an alert.
  */
 import type { Call } from "./calls.ts";
 
@@ -20,8 +20,11 @@ const neverCompared = [
 
 /** Deliberate differences: a pattern for the name of the call, and one for the series. */
 const differences: readonly (readonly [call: RegExp, series: RegExp])[] = [
+  // etclite counts only the key.
   [/^KV\.Put \(ignore_value\)/, /^etcd_debugging_mvcc_total_put_size_in_bytes/],
+  // A write that fails counts no operations.
   [/^KV\.Put \(ignore_value, missing key\)/, /^etcd_mvcc_range_total/],
+  // Locks and elections use other internal requests, and renew the caller's lease when they start.
   [/^(Lock\.Lock|Election\.Campaign)/, /^etcd_(debugging_lease_renewed|mvcc_range)_total/],
   [
     /^Election\.(Campaign|Leader|Observe)/,
