@@ -87,7 +87,7 @@ const maxAttempts = 100;
 const tokenRetriesMax = 10;
 const backoff = { firstMs: 25, failoverMaxMs: 250, jitter: 0.1 } as const;
 const firstAttemptMsMin = 3_000;
-const apiVersion = "3.7";
+export const apiVersionField = ["client-api-version", "3.7"] as const;
 const authenticatePath = "/etcdserverpb.Auth/Authenticate";
 const anonymous = metadataFor(undefined);
 
@@ -400,7 +400,7 @@ export function checkToken(name: string, token: unknown): string {
 
 /** The request headers for a token, without and with the header that requires a leader. */
 function metadataFor(token: string | undefined): { readonly any: Metadata; readonly leader: Metadata } {
-  const any: Metadata = [["client-api-version", apiVersion], ...(token ? [["token", token] as const] : [])];
+  const any: Metadata = [apiVersionField, ...(token ? [["token", token] as const] : [])];
   return { any, leader: [...any, ["hasleader", "true"]] };
 }
 

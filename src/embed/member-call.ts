@@ -3,6 +3,7 @@ import { putWithGrant } from "../client/api/timed-put.ts";
 import type { OpenCall, StreamListener } from "../client/call-channel.ts";
 import { put, range } from "../client/methods/kv.ts";
 import { leaseTimeToLive } from "../client/methods/lease.ts";
+import { apiVersionField } from "../client/rpc-client.ts";
 import { grantTtlHeader } from "../codec/embedded-headers.ts";
 import { EtcdError } from "../codec/errors/etcd-error.ts";
 import { KV } from "../codec/gen/services.ts";
@@ -10,6 +11,7 @@ import { methodsOf } from "../codec/services.ts";
 import { concatBytes } from "../lib/bytes.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { GrpcRoutes, Metadata, Peer } from "../transport/grpc.ts";
+import { type FoundNow, getNowOf } from "../transport/local/get-now.ts";
 import {
   joinParts,
   LocalCall,
@@ -24,6 +26,15 @@ const peer: Peer = { address: "in-process", secure: true };
 const invokedPaths = new Set(
   [...methodsOf(KV), leaseTimeToLive].filter(({ kind }) => kind === "unary").map(({ path }) => path),
 );
+
+const plainCall = { metadata: new Map([apiVersionField]) };
+
+/** Returns undefined if the get needs a `MemberCall`. @see GetNow */
+export function getWithoutCall(routes: GrpcRoutes, key: Uint8Array): FoundNow | undefined {
+  // Only a call can yield to the event loop, which a loop of gets would otherwise starve.
+  if (systemClock.iterationBudget.isOver()) return undefined;
+  return getNowOf(routes.get(range.path)!)?.(pooled(key), plainCall);
+}
 
 /** Adapts a `LocalCall` to the listener interface that network calls use. */
 export class MemberCall implements OpenCall {

@@ -5,6 +5,7 @@ import { EtcdError, type GrpcCode, NotAppliedError } from "../codec/errors/etcd-
 import type { ErrorReason } from "../codec/errors/reasons.ts";
 import type { RunningMember } from "../member/member.ts";
 import type { OutcomeQuery, WriteOutcome } from "../server/propose/guest-writes.ts";
+import type { FoundNow } from "../transport/local/get-now.ts";
 
 export interface CallHead extends Deadline {
   /** `/package.Service/Method`. */
@@ -42,6 +43,8 @@ export interface Role {
    * Returns undefined if the call must wait for `RoleListener.onChange`. The call does not hold the process.
    */
   openNow(head: CallHead, listener: StreamListener): OpenCall | undefined;
+  /** Reads a key without a call. Returns undefined if it cannot. A guest lacks it. */
+  getNow?(key: Uint8Array): FoundNow | undefined;
   /** Resolves with undefined, and leaves the request's body unread, if it was not processed and must wait. */
   fetch(request: Request): Promise<Response | undefined>;
   /** Returns the fatal error that has stopped the member, if any. */

@@ -6,6 +6,7 @@
 import type { EtcdError } from "../../codec/errors/etcd-error.ts";
 import { checkAdmin, checkUser } from "../../state/auth/permission.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
+import { passGetNow } from "../../transport/local/get-now.ts";
 import { type AuthSource, revocationErrorOf, tokenOf, withCaller } from "./caller.ts";
 import { statusOf } from "./status-of.ts";
 
@@ -92,13 +93,15 @@ const unidentifiedBytesMax = 1024;
 
 function identifiedFirst(server: AuthSource, handler: SingleRequestHandler): SingleRequestHandler {
   const forUsers = guarded(server, () => "user", handler);
-  return {
+  const wrapper: SingleRequestHandler = {
     kind: "single",
     onRequest(call, message) {
       const isFirst = message.length > unidentifiedBytesMax && call.peer.account?.isAnonymous === true;
       (isFirst ? forUsers : handler).onRequest(call, message);
     },
   };
+  // A call in this process has no account.
+  return passGetNow(handler, wrapper, () => true);
 }
 
 function guarded(

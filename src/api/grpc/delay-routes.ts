@@ -2,6 +2,7 @@
 
 import { errors } from "../../codec/errors/table.ts";
 import type { GrpcCall, GrpcHandler, GrpcRoutes, SingleRequestHandler } from "../../transport/grpc.ts";
+import { passGetNow } from "../../transport/local/get-now.ts";
 import { isRead } from "./call-targets.ts";
 import { statusOf } from "./status-of.ts";
 
@@ -19,8 +20,9 @@ interface DelayedCall {
 /**
  * Renewals and the logins that they need are not delayed, because their leases could expire meanwhile. Nor
  * are health checks, and watches, which receive the results of the work as events.
+ * @param hasWork Whether `beforeCall` may now return work for any call.
  */
-export function delayRoutes(routes: GrpcRoutes, beforeCall: BeforeCall): GrpcRoutes {
+export function delayRoutes(routes: GrpcRoutes, beforeCall: BeforeCall, hasWork = () => true): GrpcRoutes {
   const queue = new DelayedCalls();
 
   const delayed = (path: string, handler: GrpcHandler): GrpcHandler => {
@@ -34,7 +36,7 @@ export function delayRoutes(routes: GrpcRoutes, beforeCall: BeforeCall): GrpcRou
       else if (keepsOrder) queue.add({ handler, call, message, work });
       else void work!.then((failure) => start({ handler, call, message, work }, failure));
     };
-    return { ...handler, onRequest };
+    return passGetNow(handler, { ...handler, onRequest }, () => !hasWork());
   };
   return new Map([...routes].map(([path, handler]) => [path, delayed(path, handler)]));
 }

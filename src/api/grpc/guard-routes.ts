@@ -10,7 +10,8 @@ import type {
   SingleRequestHandler,
   StreamRequestHandler,
 } from "../../transport/grpc.ts";
-import type { ClientRequests, Kind } from "./client-requests.ts";
+import { passGetNow } from "../../transport/local/get-now.ts";
+import type { ClientRequests, CountedCall, Kind } from "./client-requests.ts";
 import type { LearnerServes, RpcMethod } from "./method.ts";
 import { observePath, type RedirectingServer } from "./redirect/policy.ts";
 import { Redirector } from "./redirect/redirector.ts";
@@ -58,7 +59,7 @@ export class RouteGuard {
       if (call.path === observePath) this.#redirector.monitor(call);
       handler.onRequest(call, message);
     };
-    return {
+    const wrapper: SingleRequestHandler = {
       kind: "single",
       onRequest: (call, message) => {
         this.#requests.count(call, kind);
@@ -69,6 +70,8 @@ export class RouteGuard {
         else this.#redirector.admitRequest(call, message, () => serve(call, message));
       },
     };
+    const count = (call: CountedCall) => this.#requests.count(call, kind);
+    return passGetNow(handler, wrapper, () => server.servesAll, count);
   }
 
   #guardStream(handler: StreamRequestHandler, learnerServes: LearnerServes): StreamRequestHandler {

@@ -8,6 +8,7 @@ import { shutdownGraceMs } from "../../member/shutdown.ts";
 import type { DirLock } from "../../runtime/files/dir-lock.ts";
 import { holdProcess } from "../../runtime/process/lifetime.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
+import type { FoundNow } from "../../transport/local/get-now.ts";
 import type { EmbeddedMember } from "../embedded-member.ts";
 import type { CallHead, Role, RoleListener } from "../role.ts";
 import type { StoreSettings } from "../store-settings.ts";
@@ -131,6 +132,10 @@ export class Holder implements Role {
     if (head.path === reservePath) return this.#reserve(head, listener);
 
     return this.#embedded!.openNow(head, listener);
+  }
+
+  getNow(key: Uint8Array): FoundNow | undefined {
+    return this.isServing ? this.#embedded!.getNow(key) : undefined;
   }
 
   async fetch(request: Request): Promise<Response | undefined> {

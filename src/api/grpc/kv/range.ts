@@ -28,10 +28,12 @@ import type { ReadPins } from "../../../state/mvcc/read/read-pins.ts";
 import { runUnaryRead } from "../../../transport/admission/backpressure.ts";
 import type { ReadReservation } from "../../../transport/admission/read-reservation.ts";
 import type { GrpcCall, Reread, SingleRequestHandler } from "../../../transport/grpc.ts";
+import { offerGetNow } from "../../../transport/local/get-now.ts";
 import { checkNotStale, withCaller } from "../caller.ts";
 import { statusOf, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { ServerView } from "../server-view.ts";
+import { getNow } from "./get-now.ts";
 
 /** For reads that are likely to be paused, because a paused read holds several batches. */
 const smallBatches = { ...defaultBatches, bytes: 16 * 1024 };
@@ -64,11 +66,12 @@ function isSerializable(message: Uint8Array): boolean {
 }
 
 function rangeHandler(server: ServerView): SingleRequestHandler {
-  return unary((call, message) => {
+  const handler = unary((call, message) => {
     const request = decodeRangeRequest(message);
     checkRange(request);
     new RangeCall(server, call, request).start();
   });
+  return offerGetNow(handler, (key) => getNow(server, key));
 }
 
 class RangeCall {
