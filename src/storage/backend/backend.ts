@@ -394,6 +394,12 @@ export interface Backend {
    * there is none. `link` saves the search; it must come from a version of `key` after `atRevision`.
    */
   versionAt(key: BinaryKey, atRevision: Revision, link?: number): Version | undefined;
+  /**
+   * Returns the revision of the key's first version after `after`, which may be a tombstone, or undefined if
+   * there is none. `after` must not be compacted. It may see a memtable that is being written, and reads no
+   * large value.
+   */
+  nextChange(key: BinaryKey, after: Revision): Revision | undefined;
   /** Returns the latest version without its value. Every put of an existing key needs this read. */
   latestMetadata(key: BinaryKey): KeyMetadata | undefined;
   /**

@@ -252,6 +252,9 @@ export class DurableStore implements Backend {
   versionAt(key: BinaryKey, atRevision: Revision): Version | undefined {
     return this.#read(() => this.#inner.versionAt(key, atRevision));
   }
+  nextChange(key: BinaryKey, after: Revision): Revision | undefined {
+    return this.#read(() => this.#inner.nextChange(key, after));
+  }
   latestMetadata(key: BinaryKey): KeyMetadata | undefined {
     return this.#read(() => {
       const version = this.#inner.latestMetadata(key);

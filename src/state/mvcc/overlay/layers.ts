@@ -33,6 +33,7 @@ export type ReadableBackend = Pick<
   Backend,
   | "position"
   | "versionAt"
+  | "nextChange"
   | "latestMetadata"
   | "scanPart"
   | "count"

@@ -50,6 +50,10 @@ export class PlainBackend implements Backend {
     return this.#versions.findLast((v) => v.key === key && v.modRevision <= atRevision);
   }
 
+  nextChange(key: BinaryKey, after: Revision): Revision | undefined {
+    return this.#versions.find((v) => v.key === key && v.modRevision > after)?.modRevision;
+  }
+
   latestMetadata(key: BinaryKey): KeyMetadata | undefined {
     this.reads.latestMetadata++;
     return this.#versions.findLast((v) => v.key === key);

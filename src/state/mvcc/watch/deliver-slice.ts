@@ -53,6 +53,8 @@ interface PendingBatch {
 }
 
 export interface SliceDelivery extends SliceReader {
+  /** The part of a full slice to read, at most 1. */
+  readonly share: number;
   /**
    * Removes a watcher whose stream is full from the cursor. Its `minRevision` is the first revision that it
    * missed.
@@ -80,7 +82,7 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   const lastRevision = source.revision;
 
   // Previous values take about half of a slice, and `matchSlice` discards the rows that do not fit.
-  const share = !isSynced && cursor.index.prevKvWatchers > 0 ? 0.5 : 1;
+  const share = delivery.share * (!isSynced && cursor.index.prevKvWatchers > 0 ? 0.5 : 1);
   const slice = yield* source.changes(from, share * sliceRows, share * sliceBytes);
 
   // A compaction during those steps may have removed part of the slice. The synced cursor pins its history.

@@ -107,6 +107,8 @@ export class StoreWatcher implements WatcherInfo {
 export class WatcherGroup {
   /** Most groups have a single watcher. A Set for each would double the memory used by watchers. */
   #watchers: StoreWatcher | Set<StoreWatcher> | undefined = undefined;
+  /** The key has no change between the position of the group's catch-up cursor and this revision. */
+  unchangedUpTo = -1;
 
   get isEmpty(): boolean {
     return this.#watchers === undefined;

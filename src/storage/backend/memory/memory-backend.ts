@@ -88,6 +88,12 @@ export class MemoryBackend implements Backend {
     return versions && latestAt(versions, atRevision);
   }
 
+  nextChange(key: BinaryKey, after: Revision): Revision | undefined {
+    this.#throwIfClosed();
+    const versions = this.#keys.get(key);
+    return versions?.[countUntil(versions, after)]?.modRevision;
+  }
+
   latestMetadata(key: BinaryKey): KeyMetadata | undefined {
     this.#throwIfClosed();
     return this.#keys.get(key)?.at(-1);

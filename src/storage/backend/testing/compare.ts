@@ -18,6 +18,8 @@ export interface Expected {
   /** The rows at some revisions from the compact revision on. */
   readonly rows: readonly { readonly at: Revision; readonly lines: readonly string[]; readonly live: Live }[];
   readonly metadata: readonly { readonly key: BinaryKey; readonly modRevision: Revision }[];
+  /** The first change of each key after the compact revision. */
+  readonly changes: readonly { readonly key: BinaryKey; readonly revision: number | undefined }[];
   readonly history: readonly string[];
   readonly leased: readonly (readonly BinaryKey[])[];
   readonly meta: readonly string[];
@@ -37,10 +39,12 @@ export function expectedOf(model: NaiveModel): Expected {
   const compactRevision = rev(model.compactRevision);
   const middle = rev(Math.floor((revision + compactRevision) / 2));
   const latest = model.scan(everything, revision);
+  const keys = [...new Set(model.versions.map((version) => version.key))];
   return {
     revision,
     compactRevision,
-    keys: [...new Set(model.versions.map((version) => version.key))],
+    keys,
+    changes: keys.map((key) => ({ key, revision: model.nextChange(key, compactRevision) })),
     rows: [revision, middle, compactRevision].map((at) => {
       const rows = model.scan(everything, at);
       return { at, lines: rows.map(line), live: new Map(rows.map((row) => [row.key, line(row)])) };
@@ -85,6 +89,12 @@ function* comparisons(backend: Backend, expected: Expected): Generator<() => voi
     yield () => {
       const actual = backend.latestMetadata(key)?.modRevision;
       if (actual !== modRevision) assert.fail(`metadata of ${key}: ${actual} instead of ${modRevision}`);
+    };
+  }
+  for (const { key, revision } of expected.changes) {
+    yield () => {
+      const actual = backend.nextChange(key, expected.compactRevision);
+      if (actual !== revision) assert.fail(`next change of ${key}: ${actual} instead of ${revision}`);
     };
   }
   const after = afterCompacted(expected.compactRevision);

@@ -34,6 +34,10 @@ export class NaiveModel {
     return this.versions.findLast((version) => version.key === key && version.modRevision <= at);
   }
 
+  nextChange(key: BinaryKey, after: number): number | undefined {
+    return this.versions.find((version) => version.key === key && version.modRevision > after)?.modRevision;
+  }
+
   latestMetadata(key: BinaryKey): Version | undefined {
     return this.versions.findLast((version) => version.key === key);
   }

@@ -179,6 +179,9 @@ class Run {
       const key = this.#random.pick(this.#keys);
       const expected = live(model.versionAt(key, at));
       assert.deepEqual(live(plain(backend.versionAt(key, at))), expected, `${JSON.stringify(key)} at ${at}`);
+
+      const ifWritten = (revision = written + 1) => Math.min(revision, written + 1);
+      assert.equal(ifWritten(backend.nextChange(key, at)), ifWritten(model.nextChange(key, at)));
     }
     const span = this.#randomSpan();
     const rows = model.scan(span, at);

@@ -140,7 +140,33 @@ export class PastReader {
   /** Returns undefined if the key had no version at revision `at`. It reads at most a milestone. */
   locate(latest: Row, at: number): VersionLocation | undefined {
     if (latest.modRevision <= at) return { latest, seq: latest.seq, successor: 0 };
-    if (latest.chain === 0) return undefined;
+
+    const location = this.#around(latest, at);
+    return location?.seq === 0 ? undefined : location;
+  }
+
+  /** Returns the revision of the key's first version after `at`, given its row in `cur` or `tombstone`. */
+  nextChange(latest: Row, at: number): number | undefined {
+    if (latest.modRevision <= at) return undefined;
+
+    // A compaction has passed `at`, so the key may have changed at any time.
+    const successor = this.#around(latest, at)?.successor;
+    if (successor === undefined) return at + 1;
+    if (successor === latest.seq) return latest.modRevision;
+
+    const row = this.#log.get(successor);
+    if (row?.seq !== successor) return this.#missing(successor, latest, at) ?? at + 1;
+    if (row.key !== latest.key) throw this.#otherKey(row, latest.storedKey());
+    if (row.modRevision <= at) throw this.#inconsistent(successor, at);
+    return row.modRevision;
+  }
+
+  /**
+   * Like `locate`, for a key that has changed after `at`. `seq` is 0 if it had no version then. Returns
+   * undefined only if `at` is compacted.
+   */
+  #around(latest: Row, at: number): VersionLocation | undefined {
+    if (latest.chain === 0) return { latest, seq: 0, successor: latest.seq };
 
     const targetSeq = this.seqOf(at, lastSub);
     let newer = latest;
@@ -161,7 +187,7 @@ export class PastReader {
       if (seq <= targetSeq) return { latest, seq, successor };
       successor = seq;
     }
-    return undefined;
+    return { latest, seq: 0, successor };
   }
 
   /** Verifies that `row` is the version that was located. */

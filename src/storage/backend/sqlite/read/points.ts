@@ -2,6 +2,7 @@
 
 import { fromBinaryKey } from "../../../../lib/binary-key.ts";
 import { noBytes } from "../../../../lib/bytes.ts";
+import type { Revision } from "../../../../lib/ids.ts";
 import type { SqliteDatabase } from "../../../../runtime/sqlite/sqlite.ts";
 import type { BinaryKey, KeyMetadata, Version } from "../../backend.ts";
 import { plainKeyBytesMax } from "../../backend.ts";
@@ -81,6 +82,12 @@ export class PointReader {
 
     const row = this.#past.versionAt(latest, at);
     return row && versionFrom(row, key, this.#values.valueOf(row));
+  }
+
+  nextChange(key: BinaryKey, start: Uint8Array, after: number): Revision | undefined {
+    const bytes = this.#storedKeyOf(key, start);
+    const latest = bytes && (this.#cur.get(bytes) ?? this.#tombstoneOf(bytes));
+    return latest && (this.#past.nextChange(latest, after) as Revision | undefined);
   }
 
   /** Returns undefined if a long key is absent according to the filter or to its stems. */
