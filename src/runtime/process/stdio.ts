@@ -111,12 +111,22 @@ export function exitProcess(status: number): never {
 }
 
 /**
+ * Like `exitProcess`, for a caller that may run in the callback of a file call. Node lists that call as
+ * pending until the callback has returned, and abandoning it would start Node twice.
+ */
+export function exitAfterCallback(status: number): void {
+  if (isNode && hasFileCall()) setImmediate(exitProcess, status);
+  else exitProcess(status);
+}
+
+const hasFileCall = () => process.getActiveResourcesInfo().some((name) => /^(FSReq|CloseReq)/.test(name));
+
+/**
  * Node's exit waits for its thread pool, where a call may be blocked by a full pipe or a share that does not
  * respond. Replacing the process ends those threads, and keeps the PID and the exit status.
  */
 function abandonFileCalls(status: number): void {
-  const hasFileCall = process.getActiveResourcesInfo().some((name) => /^(FSReq|CloseReq)/.test(name));
-  if (!hasFileCall) return;
+  if (!hasFileCall()) return;
 
   // A failed `execve` aborts Node. The executable may be gone after an upgrade, or run under an emulator.
   const { spawnSync } = process.getBuiltinModule("node:child_process");
