@@ -221,6 +221,8 @@ export interface ScanPartOptions extends ScanOptions {
   readonly arena?: Arena | undefined;
   /** Only the lengths of the values are needed, so the backend may leave those in `arena` unread. */
   readonly lengthsOnly?: boolean | undefined;
+  /** The backend may return a version that this rejects without its value. */
+  readonly wantsValue?: ((version: KeyMetadata) => boolean) | undefined;
 }
 
 export interface ScanPart {

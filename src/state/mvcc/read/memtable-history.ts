@@ -3,6 +3,7 @@
 import { noLease, type Revision } from "../../../lib/ids.ts";
 import {
   type BinaryKey,
+  type KeyMetadata,
   type KeySpan,
   type RangeTombstone,
   spanAfter,
@@ -101,7 +102,7 @@ function* deletedKeys(layers: Layers, range: RangeTombstone): Generator<BinaryKe
     }
   }
 
-  const filter = (row: Version) => lease === noLease || row.lease === lease;
+  const filter = (row: KeyMetadata) => lease === noLease || row.lease === lease;
   const scan = new MergedScan(view, span, { keysOnly: true, filter });
   while (!scan.done) {
     const rows: Version[] = [];

@@ -8,6 +8,7 @@
 import { Arena } from "../../../lib/arena.ts";
 import {
   type BinaryKey,
+  type KeyMetadata,
   type KeySpan,
   type ScanPart,
   spanAfter,
@@ -35,8 +36,8 @@ export interface MergedScanOptions {
   readonly keysOnly?: boolean;
   /** The number of rows that the caller expects to need, if known. */
   readonly expectedRows?: number | undefined;
-  /** Rows that it rejects are skipped. */
-  readonly filter?: ((row: Version) => boolean) | undefined;
+  /** Rows that it rejects are skipped, and their values are not read. */
+  readonly filter?: ((row: KeyMetadata) => boolean) | undefined;
   /**
    * The size of the caller's batches. A paused scan holds what it has read, so small batches make it read
    * less ahead.
@@ -235,6 +236,7 @@ export class MergedScan {
       keysOnly: this.#keysOnly,
       arena,
       lengthsOnly: this.#options.lengthsOnly,
+      wantsValue: this.#options.filter,
     });
     this.#rows = part.rows;
     this.#previousRows = part.rows.length;

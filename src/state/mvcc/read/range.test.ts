@@ -153,6 +153,29 @@ describe("many rows", () => {
     }
   });
 
+  it("are sorted by revision or version as with a limit, in steps and within the memory", () => {
+    const { store, put, flush, range } = many();
+    flush();
+    for (let i = 0; i < 700; i++) put(name((i * i * 31) % count), "x".repeat(i));
+
+    for (const sortTarget of [SortTarget.create, SortTarget.mod, SortTarget.version]) {
+      for (const option of [{}, { sortOrder: SortOrder.descend }, { keysOnly: true, minModRevision: 4000 }]) {
+        const sorted = { sortTarget, ...option };
+        assert.deepEqual(range("k", "l", sorted), range("k", "l", { ...sorted, limit: count }));
+      }
+    }
+
+    const request = rangeRequest("k", "l", { sortTarget: SortTarget.mod });
+    const batches = [...store.rangeBatches(request, { rows: 100, bytes: 5000 })];
+    assert.ok(
+      batches.every((batch) => batch === undefined || (batch.rows <= 100 && batch.bytes.length < 6000)),
+    );
+    assert.ok(batches.findIndex((batch) => batch !== undefined) >= count / 256);
+
+    const short = { rows: 256, bytes: 1000, heldBytesMax: 100_000 };
+    assert.throws(() => finish(store.range(request, short)), /needs more than 100000 bytes/);
+  });
+
   it("are batched within the row limit", () => {
     const { store } = many();
     const batches = store.rangeBatches(rangeRequest("k", "l", { limit: 1001, keysOnly: true }), {

@@ -12,11 +12,12 @@ import { compareBytes } from "../../../lib/bytes.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import { type Compare, itemsPerStepMax, sortInSteps } from "../../../lib/sort-in-steps.ts";
 import type { Steps } from "../../../lib/steps.ts";
-import type { BinaryKey, KeySpan, Version } from "../../../storage/backend/backend.ts";
+import type { BinaryKey, KeyMetadata, KeySpan, Version } from "../../../storage/backend/backend.ts";
 import { type EncodedRows, RowBlock } from "../overlay/row-block.ts";
 import type { CacheHit } from "../overlay/row-cache.ts";
 import { countLive } from "./count.ts";
 import { largeRowBytes, MergedScan, rowOverheadBytes } from "./merged-scan.ts";
+import { isRanked, RankedRows } from "./ranked-rows.ts";
 import { isEmpty, type ReadView, spanOf } from "./read-view.ts";
 
 /** Receives the size in bytes of rows as they are read and retained. A negative size releases rows. */
@@ -93,7 +94,7 @@ export function isKeyOrdered(request: RangeRequest): boolean {
   return request.sortTarget === SortTarget.key;
 }
 
-function passesFilters(request: RangeRequest, row: Version): boolean {
+function passesFilters(request: RangeRequest, row: KeyMetadata): boolean {
   if (request.maxModRevision !== 0 && row.modRevision > request.maxModRevision) return false;
   if (request.minModRevision !== 0 && row.modRevision < request.minModRevision) return false;
   if (request.maxCreateRevision !== 0 && row.createRevision > request.maxCreateRevision) return false;
@@ -101,7 +102,7 @@ function passesFilters(request: RangeRequest, row: Version): boolean {
 }
 
 const filterOf = (request: RangeRequest) =>
-  hasRevisionFilters(request) ? (row: Version) => passesFilters(request, row) : undefined;
+  hasRevisionFilters(request) ? (row: KeyMetadata) => passesFilters(request, row) : undefined;
 
 const limitOf = ({ limit }: RangeRequest): number => (limit > 0 ? limit : Number.POSITIVE_INFINITY);
 
@@ -127,6 +128,7 @@ export function readRange(
   const span = spanOfRequest(request);
   if (request.countOnly || isEmpty(span)) return countOnly(view, span);
   if (isKeyOrdered(request)) return inKeyOrder(view, request, span, options);
+  if (request.limit <= 0 && isRanked(request.sortTarget)) return inRankOrder(view, request, span, options);
   return inOtherOrder(view, request, span, options);
 }
 
@@ -385,9 +387,43 @@ function* gather(scan: MergedScan, rowsMax: number): Steps<Version[]> {
   }
 }
 
+/** Returns all rows by a revision or by their version. They are read in key order, and may be cached. */
+function* inRankOrder(
+  view: ReadView,
+  request: RangeRequest,
+  span: KeySpan,
+  options: BatchOptions,
+): Batches<RangeTotals> {
+  const { meter, heldBytesMax = Number.POSITIVE_INFINITY } = options;
+  const read = inKeyOrder(view, { ...request, sortOrder: SortOrder.none }, span, {
+    ...defaultBatches,
+    meter,
+  });
+  const ranked = new RankedRows(request.sortTarget);
+  let heldBytes = 0;
+
+  for (;;) {
+    const { done, value } = read.next();
+    if (done) {
+      yield* ranked.sorted(request.sortOrder === SortOrder.descend, options);
+      return value;
+    }
+
+    if (value !== undefined) {
+      const addedBytes = value.bytes.length + value.rows * rowOverheadBytes;
+      meter?.(addedBytes);
+      heldBytes += addedBytes;
+      if (heldBytes > heldBytesMax) throw rangeTooLarge(heldBytesMax);
+      ranked.add(value);
+    }
+    yield;
+  }
+}
+
 /**
- * Handles sort targets other than the key. With a limit but no sort order, the rows are truncated before they
- * are sorted: etcd reads them as if the order were the default, and then sorts them anyway.
+ * Handles a sort by value, and the other sort targets with a limit. With a limit but no sort order, the rows
+ * are truncated before they are sorted: etcd reads them as if the order were the default, and then sorts them
+ * anyway.
  */
 function* inOtherOrder(
   view: ReadView,

@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { LeaseId } from "../../../lib/ids.ts";
+import type { LeaseId, Revision } from "../../../lib/ids.ts";
 import { Prng } from "../../../lib/testing/prng.ts";
 import { shareOf } from "../../../lib/testing/share.ts";
-import type { Backend, BinaryKey, KeySpan, Version } from "../backend.ts";
+import type { Backend, BinaryKey, KeyMetadata, KeySpan, Version } from "../backend.ts";
 import { type ContractSubject, countAll, plain, rev } from "./contract-subject.ts";
 import { encodedHistory, encodedRows } from "./encoded.ts";
 import { type Change, HistoryBuilder } from "./history-builder.ts";
@@ -189,6 +189,7 @@ class Run {
     const limit = this.#random.pick([1, 5, 1000]);
     const scanned = backend.scan(span, { atRevision: at, limit, descending });
     assert.deepEqual(scanned.map(plain), (descending ? rows.toReversed() : rows).slice(0, limit));
+    this.#compareWantedValues(backend, span, at);
     const count = countAll(backend, span, at, limit);
     assert.equal(count, rows.length, `count of ${JSON.stringify(span)} at ${at}`);
     const after = { revision: at, sub: this.#random.below(3) };
@@ -202,6 +203,22 @@ class Run {
       assert.deepEqual(plain(backend.versionAt(key, at, link)), plain(backend.versionAt(key, at)));
     }
     if (this.#unwritten.length === 0) this.#compareLatest(backend, model);
+  }
+
+  #compareWantedValues(backend: Backend, span: KeySpan, at: Revision): void {
+    const wantsValue = ({ modRevision }: KeyMetadata) => modRevision % 2 === 0;
+    const comparable = (row: Version) => ({
+      ...plain(row),
+      value: wantsValue(row) ? [...row.value] : undefined,
+    });
+
+    const found = [];
+    for (let rest: KeySpan | undefined = span; rest !== undefined;) {
+      const part = backend.scanPart(rest, { atRevision: at, limit: 7, wantsValue });
+      found.push(...part.rows.map(comparable));
+      rest = part.rest;
+    }
+    assert.deepEqual(found, this.#model.scan(span, at).map(comparable));
   }
 
   /** Reads without a revision are only deterministic while no write is pending. */

@@ -121,7 +121,7 @@ export class ScanReader {
     this.#timer.startLoop();
     for (const latest of keys) {
       const isPast = latest.modRevision > atRevision;
-      const readsLog = isPast || needsValues(options);
+      const readsLog = isPast || needsValue(latest, options);
       locations.push(readsLog ? this.#past.locate(latest, atRevision) : undefined);
       if (isPast && this.#timer.isOver()) break;
     }
@@ -179,12 +179,12 @@ export class ScanReader {
     if (!isLive) return undefined;
 
     const mayReturnRow = options.arena !== undefined;
-    if (mayReturnRow && row.isSelfContained(needsValues(options))) return row;
+    if (mayReturnRow && row.isSelfContained(needsValue(row, options))) return row;
     return versionFrom(row, this.#codec.keyOf(row), this.#valueOf(row, options));
   }
 
   #valueOf(row: Row, options: ScanPartOptions): Uint8Array {
-    if (options.keysOnly) return noBytes;
+    if (omitsValue(row, options)) return noBytes;
     if (!needsValues(options)) return options.arena!.allocate(row.valueBytes);
     return this.#values.valueOf(row, options.arena);
   }
@@ -221,10 +221,9 @@ export class ScanReader {
  * Whether the rows of `cur` are themselves the versions to return, as in most parts of a scan without values.
  */
 function areResult(keys: readonly Row[], options: ScanPartOptions): boolean {
-  const mayReturnRows = options.arena !== undefined && !needsValues(options);
-  return (
-    mayReturnRows && keys.every((row) => row.modRevision <= options.atRevision && row.isSelfContained(false))
-  );
+  const isResult = (row: Row) =>
+    row.modRevision <= options.atRevision && !needsValue(row, options) && row.isSelfContained(false);
+  return options.arena !== undefined && keys.every(isResult);
 }
 
 /** Returns the part of `span` that a scan has visited when `rest` is left. */
@@ -236,9 +235,16 @@ function spanBefore(span: KeySpan, rest: KeySpan | undefined, descending: boolea
 const ascendingByKey = (a: Row, b: Row): number => (a.key < b.key ? -1 : 1);
 const descendingByKey = (a: Row, b: Row): number => (a.key < b.key ? 1 : -1);
 
-function returnedValueBytes(row: Row, { keysOnly }: ScanPartOptions): number {
-  return keysOnly ? 0 : row.valueBytes;
+function returnedValueBytes(row: Row, options: ScanPartOptions): number {
+  return omitsValue(row, options) ? 0 : row.valueBytes;
 }
+
+function omitsValue(row: Row, { keysOnly, wantsValue }: ScanPartOptions): boolean {
+  return keysOnly === true || wantsValue?.(row) === false;
+}
+
+const needsValue = (row: Row, options: ScanPartOptions): boolean =>
+  needsValues(options) && !omitsValue(row, options);
 
 function needsValues({ keysOnly, lengthsOnly, arena }: ScanPartOptions): boolean {
   const needsOnlyLengths = lengthsOnly === true && arena !== undefined;
