@@ -1,10 +1,11 @@
 /**
  * `npm run suite -- git-install`: an application installs etclite from a Git URL, and from the tarball of
- * plain `npm pack`. The repository is a copy of this one, with its uncommitted changes.
+ * plain `npm pack`. Each installation from Git is repeated from its lock file, as CI and Dockerfiles do. The
+ * repository is a copy of this one, with its uncommitted changes.
  */
 import assert from "node:assert/strict";
-import { readdirSync, writeFileSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { cpSync, readdirSync, writeFileSync } from "node:fs";
+import { basename, delimiter, join } from "node:path";
 import { parseArgs } from "node:util";
 import { commitCopy } from "../../framework/copy-repository.ts";
 import { exec, mustExec } from "../../framework/exec.ts";
@@ -64,13 +65,35 @@ async function assertWorks(cwd: string): Promise<void> {
   assert.deepEqual(packages, ["etclite"]);
 }
 
+/** Copies what the application's repository would have: neither node_modules nor its data. */
+function checkoutOf(cwd: string): string {
+  const checkout = scratchDir("checkout");
+  const filter = (path: string) => !["node_modules", "app.etcd"].includes(basename(path));
+  cpSync(cwd, checkout, { recursive: true, filter });
+  return checkout;
+}
+
+/** The package manager's own cache would have the package that the first installation has built. */
+const emptyCache = (): string => scratchDir("cache");
+
+async function installWithNpm(cwd: string, npm: string): Promise<void> {
+  writeFileSync(join(cwd, ".npmrc"), "allow-git=root\n");
+  await run(cwd, npm, "install", url);
+  await assertWorks(cwd);
+
+  const checkout = checkoutOf(cwd);
+  await run(checkout, "env", "NODE_ENV=production", npm, "ci", `--cache=${emptyCache()}`);
+  await assertWorks(checkout);
+}
+
 const report = new Report({ filter: new RegExp(options.only) });
 const check = (name: string, body: (cwd: string) => Promise<void>): Promise<void> =>
   report.check(name, () => body(newApplication()), timeoutMs);
 
-await check("npm installs the Git URL", async (cwd) => {
-  await run(cwd, "npm", "install", "--allow-git=root", url);
-  await assertWorks(cwd);
+await check("npm installs the Git URL, also from the lock file", (cwd) => installWithNpm(cwd, "npm"));
+
+await check("version 12 of npm installs the Git URL, also from the lock file", async (cwd) => {
+  await installWithNpm(cwd, commandIn(await projectOf("npm@12.2.3"), "npm"));
 });
 
 await check("npm pack in a fresh clone writes the package, also for production", async (cwd) => {
@@ -83,18 +106,28 @@ await check("npm pack in a fresh clone writes the package, also for production",
   await assertWorks(cwd);
 });
 
-await check("pnpm installs the Git URL", async (cwd) => {
+await check("pnpm installs the Git URL, also from the lock file", async (cwd) => {
   const pnpm = commandIn(await projectOf("pnpm@12.31.0"), "pnpm");
   writeFileSync(join(cwd, "pnpm-workspace.yaml"), `allowBuilds:\n  "etclite@${url}#${commit}": true\n`);
   await run(cwd, pnpm, "add", url);
   await assertWorks(cwd);
+
+  const checkout = checkoutOf(cwd);
+  const emptyStore = [`--store-dir=${emptyCache()}`, `--config.cache-dir=${emptyCache()}`];
+  await run(checkout, pnpm, "install", "--frozen-lockfile", ...emptyStore);
+  await assertWorks(checkout);
 });
 
-await check("Yarn 1 installs the Git URL", async (cwd) => {
+await check("Yarn 1 installs the Git URL, also from the lock file", async (cwd) => {
   const yarn = commandIn(await projectOf("yarn@1.22.22"), "yarn");
   const registry = (await run(cwd, "npm", "config", "get", "registry")).trim();
-  await run(cwd, "env", `YARN_REGISTRY=${registry}`, yarn, "add", url);
+  const command = [`YARN_REGISTRY=${registry}`, yarn];
+  await run(cwd, "env", ...command, "add", url);
   await assertWorks(cwd);
+
+  const checkout = checkoutOf(cwd);
+  await run(checkout, "env", ...command, "install", "--frozen-lockfile", `--cache-folder=${emptyCache()}`);
+  await assertWorks(checkout);
 });
 
 await check("Bun cannot build it, and names the way that works", async (cwd) => {
@@ -104,7 +137,7 @@ await check("Bun cannot build it, and names the way that works", async (cwd) => 
   const trusted = await exec(bun, ["add", "--trust", url], { cwd: newApplication(), env, timeoutMs });
 
   for (const { status, stderr } of [unbuilt, trusted]) {
-    assert.match(stderr, /Run `npm pack` in a clone of etclite/);
+    assert.match(stderr, /pack` in a clone of etclite/);
     assert.notEqual(status, 0);
   }
 });
