@@ -1,8 +1,8 @@
 /** Builds the executable: `npm run compile`. For archives of all platforms, use `npm run release`. */
-import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { optionalOutput } from "./scripts/programs.ts";
 // These bring their generated files up to date.
 import "./scripts/api-types.ts";
 import "./scripts/crc32c-kernel.ts";
@@ -66,14 +66,14 @@ const name = values.target === undefined ? "etclite" : `etclite-${target.replace
 const outfile = resolve(
   values.outfile ?? join(root, "dist", target.includes("windows") ? `${name}.exe` : name),
 );
-const git = spawnSync("git", ["rev-parse", "--short=9", "HEAD"], { cwd: root, encoding: "utf8" });
+const commit = optionalOutput("git", ["rev-parse", "--short=9", "HEAD"], root);
 
 buildConsole();
 const build = hardened ? "hardened" : aot ? "aot" : "jit";
 const options = {
   target,
   metafile: metafile && resolve(metafile),
-  define: git.status === 0 ? { ETCLITE_GIT_SHA: JSON.stringify(git.stdout.trim()) } : {},
+  define: commit === undefined ? {} : { ETCLITE_GIT_SHA: JSON.stringify(commit) },
 };
 await buildExecutable(build, "src/cmd/main.ts", outfile, options).catch(({ message }: Error) =>
   fail(aot ? `${message}; --no-aot needs less memory, no type check and no emulator` : message, 1),

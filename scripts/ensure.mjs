@@ -43,8 +43,14 @@ async function run(command, args) {
     stdio: ["ignore", "ignore", "inherit"],
     shell: command === "npm" && process.platform === "win32",
   });
-  const [code] = await once(child, "exit");
-  return code ?? 1;
+  try {
+    const [code, signal] = await once(child, "exit");
+    if (signal !== null) console.error(`\n${command} was terminated by ${signal}`);
+    return code ?? 1;
+  } catch (error) {
+    console.error(`\ncannot run ${command}: ${error.message}`);
+    return 1;
+  }
 }
 
 /**
@@ -89,8 +95,8 @@ if (![npmMarker, bunMarker].some(isCurrent) || !existsSync(join(modules, "bun"))
 function bun(args, stdio) {
   const binary = join(modules, "bun", "bin", "bun.exe"); // the same name on every platform
   const { error, status, signal } = spawnSync(binary, args, { stdio });
-  if (error) throw error;
-  if (signal !== null) console.error(`Bun was terminated by ${signal}`);
+  if (error) console.error(`cannot run ${binary}: ${error.message}`);
+  else if (signal !== null) console.error(`Bun was terminated by ${signal}`);
   if (status !== 0) fail(status ?? 1);
 }
 

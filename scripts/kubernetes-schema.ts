@@ -12,6 +12,7 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { runOrExit } from "./programs.ts";
 
 const output = fileURLToPath(new URL("../src/console/kubernetes/schema.json", import.meta.url));
 const modules = ["k8s.io/api", "k8s.io/apimachinery"];
@@ -193,7 +194,7 @@ function generate(version: string): void {
     output,
     `${JSON.stringify({ notice, modules, version, ...builder.build() }, undefined, 2)}\n`,
   );
-  spawnSync("npx", ["biome", "format", "--write", output], { stdio: "inherit" });
+  runOrExit("npx", ["biome", "format", "--write", output], { stdio: "inherit" });
 }
 
 if (import.meta.main) {

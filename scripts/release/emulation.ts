@@ -3,11 +3,12 @@
  * cross-compile machine code, so its arm64 build compiles under the emulator. The commands name the emulator,
  * so binfmt_misc is not needed.
  */
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { extract } from "tar";
+import { optionalOutput } from "../programs.ts";
 import { libc, libcVersion } from "./libc.ts";
 import { root } from "./paths.ts";
 import { writeTar } from "./tar.ts";
@@ -28,7 +29,7 @@ const bunPackage = "@oven/bun-linux-aarch64";
 export function findEmulator(architecture: "aarch64" | "arm" | "x86_64"): string | undefined {
   if (process.platform !== "linux") return undefined;
   const commands = [`qemu-${architecture}-static`, `qemu-${architecture}`];
-  return commands.find((command) => spawnSync(command, ["--version"]).status === 0);
+  return commands.find((command) => optionalOutput(command, ["--version"]) !== undefined);
 }
 
 /**

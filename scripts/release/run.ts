@@ -11,7 +11,6 @@
  * `--finish` builds nothing, but replaces the notes and SHA256SUMS, which covers all files, and signs that if
  * ETCLITE_SIGNING_KEY is set.
  */
-import { spawnSync } from "node:child_process";
 import {
   chmodSync,
   copyFileSync,
@@ -27,6 +26,7 @@ import {
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { aotTargets, canCompileAot, hostTarget } from "../executable.ts";
+import { runOrExit, spawnProgram } from "../programs.ts";
 import { writeTarGz, writeZip } from "./archive.ts";
 import { bun, bundledPackages, type Component } from "./components.ts";
 import { copyDocumentation, shippedDirs } from "./documentation.ts";
@@ -89,8 +89,7 @@ interface Artifact {
 function finishCandidate(): void {
   const key = signingKey(process.env);
   const check = ["test/tiers/prove/run.ts", "--check"];
-  const { status } = spawnSync(process.execPath, check, { cwd: root, stdio: "inherit" });
-  if (status !== 0) process.exit(1);
+  runOrExit(process.execPath, check, { cwd: root, stdio: "inherit" });
 
   const files = readdirSync(releaseDir);
   const isBuilt = (archive: Archive) => files.includes(fileNameOf(archive));
@@ -112,7 +111,7 @@ function fileNameOf({ name, target }: Archive): string {
 
 /** Lists the files under `dir` that git tracks. */
 function filesOf(dir: string): string[] {
-  const { status, stdout } = spawnSync("git", ["ls-files", "-z", dir], { cwd: root, encoding: "utf8" });
+  const { status, stdout } = spawnProgram("git", ["ls-files", "-z", dir], { cwd: root });
   if (status !== 0) throw new Error(`git cannot list ${dir}`);
   return stdout.split("\0").filter((path) => path !== "");
 }
@@ -128,7 +127,7 @@ function writeBinary({ target, isAot }: Archive, outfile: string): Component[] {
   }
   const build = isAot ? "--aot" : "--no-aot";
   const metafile = `${outfile}.meta.json`;
-  const { status } = spawnSync(
+  const { status } = spawnProgram(
     process.execPath,
     ["compile.ts", build, "--target", target.bun, "--outfile", outfile, "--metafile", metafile],
     { cwd: root, stdio: ["ignore", "ignore", "inherit"] },

@@ -21,6 +21,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { unzipSync } from "fflate";
 import { extract } from "tar";
+import { spawnProgram } from "../programs.ts";
 import { arm64Emulator, emulatorHint, findEmulator } from "./emulation.ts";
 import { releaseDir, root } from "./paths.ts";
 import { archivesOf, type Target, targets } from "./targets.ts";
@@ -28,7 +29,7 @@ import { archivesOf, type Target, targets } from "./targets.ts";
 /** The command prefix for running the binary, or the reason why it cannot run on this host. */
 type Runner = readonly string[] | string;
 
-const has = (command: string): boolean => spawnSync("sh", ["-c", `command -v ${command}`]).status === 0;
+const has = (command: string): boolean => spawnProgram("sh", ["-c", `command -v ${command}`]).status === 0;
 
 const x64Emulator = findEmulator("x86_64");
 /** A 2008 CPU without AVX, which low-end CPUs lacked for much longer. */
@@ -83,14 +84,11 @@ async function checkTarget(
     writeFileSync(start, `#!/bin/sh\nexec ${[...prefix, `"${binary}"`].join(" ")} "$@"\n`);
     chmodSync(start, 0o755);
     const version = spawnSync(start, ["--version"], { encoding: "utf8", timeout: 120_000, env });
+    if (version.error) return `--version: ${version.error.message}`;
     if (version.status !== 0)
       return `--version: ${(version.stderr || `status ${version.status}`).trim().split("\n").at(-1)}`;
     const checks = ["test/release/compiled/run.ts", "--server", start];
-    const { status, stdout, stderr } = spawnSync(process.execPath, checks, {
-      cwd: root,
-      encoding: "utf8",
-      env,
-    });
+    const { status, stdout, stderr } = spawnProgram(process.execPath, checks, { cwd: root, env });
     return status === 0 ? undefined : (stdout + stderr).trim().split("\n").slice(-8).join("\n");
   } finally {
     rmSync(dir, { recursive: true, force: true });
