@@ -1,13 +1,14 @@
 /**
- * `npm run suite -- clone`: starts, tests and compiles a fresh clone with a single runtime on PATH. The
- * system's other commands, such as `sh` and `git`, remain available.
+ * `npm run suite -- clone`: starts, tests, compiles and packs a fresh clone with a single runtime on PATH.
+ * The system's other commands, such as `sh` and `git`, remain available.
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, symlinkSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { commitCopy } from "../../framework/copy-repository.ts";
+import { CodeBlocks } from "../../framework/document-session.ts";
 import { mustExec } from "../../framework/exec.ts";
 import { Report } from "../../framework/report.ts";
 import { bun, deno, fetchBinary, type NpmBinary, node } from "../../framework/runtimes.ts";
@@ -17,7 +18,9 @@ import { cleanEnvironment, ServerProcess } from "../../framework/server-process.
 interface Runtime {
   /** Everything that the user has installed. */
   readonly tools: readonly NpmBinary[];
-  readonly commands: Readonly<Record<"install" | "start" | "test" | "compile", string>>;
+  readonly commands: Readonly<Record<"install" | "start" | "test" | "compile" | "pack", string>>;
+  /** How the embedding guide runs its first application, and the package's command. */
+  readonly usage: readonly [string, string];
 }
 
 const runtimes: readonly Runtime[] = [
@@ -28,7 +31,9 @@ const runtimes: readonly Runtime[] = [
       start: "npm start --",
       test: "npm test",
       compile: "npm run compile",
+      pack: "npm run pack",
     },
+    usage: ["node hello.mjs", "npm exec -- etclite"],
   },
   {
     // Not the pinned version, so that compiling with the user's Bun would produce a different binary.
@@ -38,7 +43,9 @@ const runtimes: readonly Runtime[] = [
       start: "bun start",
       test: "bun run test",
       compile: "bun run compile",
+      pack: "bun run pack",
     },
+    usage: ["bun hello.mjs", "bun run etclite"],
   },
   {
     tools: [deno],
@@ -47,7 +54,9 @@ const runtimes: readonly Runtime[] = [
       start: "deno task start",
       test: "deno task test",
       compile: "deno task compile",
+      pack: "deno task pack",
     },
+    usage: ["deno run -A hello.mjs", "deno run -A etclite"],
   },
 ];
 
@@ -69,7 +78,11 @@ await commitCopy(clone);
 
 const report = new Report({ filter: new RegExp(options.only) });
 const hosts = await Promise.all(
-  runtimes.map(async ({ tools, commands }) => ({ ...commands, env: await environmentWith(tools) })),
+  runtimes.map(async ({ tools, commands, usage }) => ({
+    ...commands,
+    usage,
+    env: await environmentWith(tools),
+  })),
 );
 type Host = (typeof hosts)[number];
 let firstDigest: string | undefined;
@@ -90,6 +103,7 @@ for (const host of hosts) {
     firstDigest ??= digest;
     assert.equal(digest, firstDigest);
   });
+  await checkFresh(`${host.pack} leads to a running application`, () => followGuide(host));
 }
 await checkFresh("a clone can switch between runtimes", async () => {
   for (const installer of [...hosts, ...hosts.toReversed().slice(1)]) {
@@ -150,6 +164,16 @@ async function serve({ env, start }: Host): Promise<void> {
   } finally {
     await server.stop();
   }
+}
+
+async function followGuide({ env, pack, usage: [application, etclite] }: Host): Promise<void> {
+  const guide = new CodeBlocks("docs/clients/embedding.md");
+  const script = `${guide.take(pack)}${guide.write("hello.mjs", "// hello.mjs")}${application}
+${etclite} run -- ${etclite} ctl put greeting hello`;
+
+  rmSync(join(dir, "my-app"), { recursive: true, force: true });
+  const { stdout } = await mustExec("sh", ["-ec", script], { cwd: clone, env, timeoutMs });
+  assert.match(stdout, /^hello\nput app\/a 1\nhttp:\S+\nOK\n$/m);
 }
 
 function assertPinnedVersions(): void {

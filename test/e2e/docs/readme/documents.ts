@@ -70,6 +70,13 @@ until grep -qx 'good morning' "$OLDPWD/output.log"; do kill -0 $!; sleep 0.2; do
 ${page.take("curl", "etclite run")}`;
 }
 
+function embedding(page: CodeBlocks): string {
+  const files = ["hello", "job", "workers", "mounted", "threaded"].map((name) => `${name}.mjs`);
+  return `${page.take("npm run pack", "npx etclite run")}
+${files.map((file) => page.write(file, `// ${file}`)).join("")}
+${page.take("node hello.mjs", "node workers.mjs", "node mounted.mjs", "kill $!", "node threaded.mjs")}`;
+}
+
 /** The first three install the dependencies, and build the binary that the other documents use. */
 export const documents: readonly Document[] = [
   {
@@ -201,6 +208,8 @@ ${page.take("alarm list", "alarm disarm", "endpoint hashkv", "utl hashkv", "utl 
     path: "docs/clients/embedding.md",
     workDir: "clone",
     needsNewNode: true,
+    script: embedding,
+    notRun: { "bun run pack": "the clone suite runs it", "deno task pack": "the clone suite runs it" },
     expected: {
       "a Hono application serves the store": /"value":"hello"\}\],"count":"1"\}/,
       "a job runs in one worker, and then in another": /^(process \d+ runs the job\n){3}/m,
