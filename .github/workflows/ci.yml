@@ -10,7 +10,7 @@ permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.workflow }}-${{ github.ref }} # the release workflow calls this one
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -29,6 +29,8 @@ jobs:
         with:
           go-version: stable
           cache-dependency-path: test/tools/etcd/go.sum
+      - name: Allow user namespaces, without which several tests skip themselves
+        run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
 
   docs:

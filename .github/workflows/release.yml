@@ -1,10 +1,11 @@
 # Builds, tests and signs the artifacts of a version tag, and attaches them to a draft release. See
-# docs/internals/releasing.md.
+# docs/internals/releasing.md. A manual run is a rehearsal, and stops before the signature.
 name: Release
 
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -49,6 +50,8 @@ jobs:
       - name: Run the compiler's verifier, and fuzz with its checks
         run: npm run suite -- fuzz --build hardened --minutes 0.5
       - run: npm run suite -- compiled
+      - name: Allow the user namespaces of the next suite, which Ubuntu's AppArmor restricts
+        run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       - run: npm run suite -- conformance --etcd-suite
       - run: npm run suite -- differential --minutes 5
       - run: npm run suite -- crash
@@ -71,6 +74,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
+          fetch-depth: 0 # the systemd and docker suites build a released version from the history
           persist-credentials: false
       - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
         with:
@@ -81,10 +85,11 @@ jobs:
           go-version: stable
           cache: false
       - name: Check that the tag matches package.json
+        if: github.ref_type == 'tag'
         run: test "$GITHUB_REF_NAME" = "v$(jq --raw-output .version package.json)"
       - run: |
           sudo apt-get update
-          sudo apt-get install --yes debootstrap debian-archive-keyring systemd-container docker-compose podman
+          sudo apt-get install --yes debootstrap debian-archive-keyring systemd-container podman
       - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with:
           pattern: linux-*
@@ -108,7 +113,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
-          fetch-depth: 0 # the upgrade suite builds a released version from the history
+          fetch-depth: 0 # several suites build a released version from the history
           persist-credentials: false
       - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
         with:
@@ -139,6 +144,7 @@ jobs:
           include-hidden-files: true
 
   release:
+    if: github.event_name == 'push'
     needs: prove
     runs-on: ubuntu-24.04
     timeout-minutes: 30

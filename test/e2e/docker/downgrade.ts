@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
-import { mustExec } from "../../framework/exec.ts";
+import { compose } from "./compose.ts";
 import { runBlock, writeComposeFile } from "./guide.ts";
 import type { Scenario } from "./scenario.ts";
 
@@ -15,8 +15,6 @@ export const downgradeScenarios: readonly Scenario[] = [
     etcliteOnly: "etcd writes no snapshot at a stop",
     async run(site) {
       const { engine, image, setup } = site;
-      const compose = (line: string) =>
-        mustExec("docker-compose", ["--project-name", "store", ...line.split(" ")], { cwd: site.dir });
       const containerOf = async (service: string) =>
         (await engine.containers()).find((name) => name.includes(service))!;
 
@@ -25,17 +23,17 @@ export const downgradeScenarios: readonly Scenario[] = [
       const original = readFileSync(file, "utf8");
       const useImage = (name: string) => writeFileSync(file, original.replace(image.name, name));
 
-      await compose("up -d");
+      await compose(site.dir, "up -d");
       await site.untilWritable(...(await engine.containers()));
       await site.ctl(await containerOf("etcd1"), "put key kept");
 
       useImage(setup.releasedImage.name);
-      await compose("up -d etcd1");
+      await compose(site.dir, "up -d etcd1");
       const hasFailed = async () => /invalid database/.test(await engine.logOf(await containerOf("etcd1")));
       await eventually("0.5.0 rejects the snapshot", hasFailed, despiteErrors);
 
       useImage(image.name);
-      await compose("up -d etcd1");
+      await compose(site.dir, "up -d etcd1");
       await site.untilWritable(await containerOf("etcd1"));
 
       useImage(setup.releasedImage.name);

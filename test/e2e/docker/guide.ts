@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { despiteErrors, eventually } from "../../../src/lib/testing/eventually.ts";
 import { CodeBlocks } from "../../framework/document-session.ts";
 import { mustExec } from "../../framework/exec.ts";
+import { compose, composeCommand } from "./compose.ts";
 import type { Scenario, ScenarioContainers } from "./scenario.ts";
 
 const guide = "docs/operations/docker.md";
@@ -25,9 +26,8 @@ export async function runBlock(
   page = guide,
   edit = (block: string) => block,
 ): Promise<string> {
-  // Debian 12 has Compose only as a separate command.
   const block = edit(blockOf(site, excerpt, page));
-  const script = block.replaceAll("docker compose", "docker-compose --project-name store");
+  const script = block.replaceAll("docker compose", composeCommand);
   return (await mustExec("sh", ["-ec", script], { cwd: site.dir, timeoutMs: 120_000 })).stdout;
 }
 
@@ -68,7 +68,7 @@ export const guideScenarios: readonly Scenario[] = [
 
       const [first] = await up();
       await eventually("a write succeeds", () => site.ctl(first!, "put key kept"), { retryOnError: true });
-      await mustExec("docker-compose", ["--project-name", "store", "down"], { cwd: site.dir });
+      await compose(site.dir, "down");
       for (const container of await up()) await site.assertValue(container, "key", "kept");
     },
   },

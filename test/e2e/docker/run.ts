@@ -17,6 +17,7 @@ import {
 import { fetchBinary, fetchPackage, node } from "../../framework/runtimes.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { etcdDir } from "../../framework/tools.ts";
+import { hasComposePlugin } from "./compose.ts";
 import type { Setup } from "./scenario.ts";
 
 const { options, binary, dir } = setUpSuite(
@@ -27,7 +28,7 @@ const { options, binary, dir } = setUpSuite(
 requireRootAnd({
   docker: "docker.io",
   dockerd: "docker.io",
-  "docker-compose": "docker-compose",
+  ...(!hasComposePlugin && { "docker-compose": "docker-compose" }),
   podman: "podman",
   jq: "jq",
 });

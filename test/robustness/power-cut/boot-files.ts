@@ -2,7 +2,15 @@
  * Installs the host's tools, and builds the guest's kernel and initial RAM disk from the distribution's
  * packages.
  */
-import { copyFileSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { exec, mustExec } from "../../framework/exec.ts";
 import { toolsDir } from "../../framework/paths.ts";
@@ -53,6 +61,12 @@ const env = { ...process.env, PATH: `${process.env["PATH"]}:/usr/sbin:/sbin` };
 export async function onHost(script: string, cwd = "/"): Promise<string> {
   const { stdout } = await mustExec("sh", ["-ec", script], { cwd, env, timeoutMs });
   return stdout.trim();
+}
+
+/** Returns the package of the distribution's kernel, which Debian and Ubuntu name differently. */
+export function defaultKernel(): string {
+  const release = existsSync("/etc/os-release") ? readFileSync("/etc/os-release", "utf8") : "";
+  return /^ID(?:_LIKE)?=.*\bubuntu\b/m.test(release) ? "linux-image-generic" : "linux-image-amd64";
 }
 
 /** Installs the packages that are missing, with sudo unless this is root. */

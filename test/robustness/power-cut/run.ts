@@ -8,7 +8,7 @@ import { keepScratchDirs } from "../../framework/scratch.ts";
 import { select } from "../../framework/select.ts";
 import { setUpSuite } from "../../framework/suite.ts";
 import { printTable } from "../../framework/table.ts";
-import { buildBootFiles, installPackages } from "./boot-files.ts";
+import { buildBootFiles, defaultKernel, installPackages } from "./boot-files.ts";
 import { type FileSystem, fileSystems } from "./file-systems.ts";
 import { Guest } from "./guest.ts";
 import { checkLostLocks } from "./lost-locks.ts";
@@ -24,7 +24,7 @@ const { options, binary, dir } = setUpSuite(
     only: { type: "string" },
     seed: { type: "string" },
     samples: { type: "string", default: "4" },
-    kernel: { type: "string", default: "linux-image-amd64" },
+    kernel: { type: "string", default: defaultKernel() },
     guests: { type: "string", default: String(Math.min(availableParallelism() + 1, 4)) },
     unsafe: { type: "boolean", default: false },
     bugs: { type: "boolean", default: false },
@@ -33,7 +33,7 @@ const { options, binary, dir } = setUpSuite(
   `  --only REGEX    run only the checks that match, such as '^f2fs/' or '/(wal|wal-fua)$'
   --seed S        reproduces a run's random choices, but not its timing
   --samples N     cuts of each kind that is chosen at random (default 4)
-  --kernel NAME   the guest's kernel package, such as linux-image-6.12-amd64 (default linux-image-amd64)
+  --kernel NAME   the guest's kernel package, such as linux-image-6.12-amd64 (default: the distribution's)
   --guests N      guests that run in parallel (default: one more than there are cores, up to 4)
   --unsafe        include ext2, and ext4 without a journal or with fast_commit, on which Debian 12 loses synced data
   --bugs          remove one necessary sync at a time, and require a trial to lose data
