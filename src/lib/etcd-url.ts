@@ -97,13 +97,13 @@ function split(text: string): UrlComponents {
   const isBarePath = scheme === "" && hierarchy.startsWith("///");
   if (!slashes || isBarePath) {
     checkEscapes(hierarchy, fail);
-    return { scheme, authority: "", path: decode(hierarchy), rest };
+    return { scheme, authority: "", path: percentDecoded(hierarchy), rest };
   }
 
   const path = hierarchy.slice(slashes[0].length);
   const authority = host(slashes[1] as string, fail);
   checkEscapes(path, fail);
-  return { scheme, authority, path: decode(path), rest };
+  return { scheme, authority, path: percentDecoded(path), rest };
 }
 
 /** Validates an authority and returns its host and port. */
@@ -124,7 +124,7 @@ function host(authority: string, fail: (reason: string) => Error): string {
   const name = colon < 0 ? hostPort : hostPort.slice(0, colon);
   if (isBracketed) checkAddress(name.slice(1, -1), fail);
   else checkHostName(name, fail);
-  return decode(hostPort);
+  return percentDecoded(hostPort);
 }
 
 function checkHostName(name: string, fail: (reason: string) => Error): void {
@@ -163,7 +163,8 @@ function cut(text: string, separator: string): [string, string | undefined] {
   return at < 0 ? [text, undefined] : [text.slice(0, at), text.slice(at + separator.length)];
 }
 
-function decode(text: string): string {
+/** Decodes percent escapes, and returns `text` itself if it has an invalid one. */
+export function percentDecoded(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {

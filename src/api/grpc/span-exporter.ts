@@ -4,30 +4,35 @@
  */
 
 import { ROOT_CONTEXT, type Span, SpanKind, SpanStatusCode, type Tracer, trace } from "@opentelemetry/api";
-import { getNumberFromEnv } from "@opentelemetry/core";
+import { ExportResultCode, getNumberFromEnv, getStringFromEnv } from "@opentelemetry/core";
 import { ProtobufTraceSerializer, TraceExporterMetricsHelper } from "@opentelemetry/otlp-transformer";
 import { resourceFromAttributes } from "@opentelemetry/resources";
 import {
   AlwaysOffSampler,
   BatchSpanProcessor,
   ParentBasedSampler,
+  type SpanExporter as SdkExporter,
   TraceIdRatioBasedSampler,
   TracerProvider,
 } from "@opentelemetry/sdk-trace";
 import { GrpcCode } from "../../codec/errors/etcd-error.ts";
+import { percentDecoded } from "../../lib/etcd-url.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
+import { collectorTarget } from "./collector-target.ts";
 // biome-ignore lint/correctness/useImportExtensions: the rule mistakes the declaration file for the module.
 import { convertLegacyOtlpGrpcOptions, createOtlpGrpcExportDelegate } from "./otlp-exporter.cjs";
 import { joinInt64s, splitInt64 } from "./span-int64.ts";
 
 export interface SpanExporterOptions {
-  /** `host:port`. */
+  /** A gRPC target, such as `host:port` or `unix:///path`. */
   readonly address: string;
   readonly serviceName: string;
   /** Omitted from spans if empty. */
   readonly instanceId: string;
   /** Applies to calls that carry no trace context. */
   readonly samplingRatePerMillion: number;
+  /** Called when an export fails, and not again until one has succeeded. */
+  readonly onFailure: (error: Error | undefined) => void;
 }
 
 type Attributes = Readonly<Record<string, string | number | bigint | boolean>>;
@@ -53,7 +58,7 @@ export class SpanExporter {
   readonly #provider: TracerProvider;
   readonly #tracer: Tracer;
 
-  constructor({ address, serviceName, instanceId, samplingRatePerMillion }: SpanExporterOptions) {
+  constructor({ address, serviceName, instanceId, samplingRatePerMillion, onFailure }: SpanExporterOptions) {
     const instance = instanceId === "" ? {} : { "service.instance.id": instanceId };
     const root =
       samplingRatePerMillion > 0
@@ -61,7 +66,7 @@ export class SpanExporter {
         : new AlwaysOffSampler();
     // etcd's SDK reads these variables itself.
     const batches = new BatchSpanProcessor({
-      exporter: createOtlpExporter(address),
+      exporter: reportingFailures(createOtlpExporter(address), onFailure),
       maxQueueSize: waitingSpansMax,
       maxExportBatchSize: getNumberFromEnv("OTEL_BSP_MAX_EXPORT_BATCH_SIZE") ?? 512,
       scheduledDelayMillis: getNumberFromEnv("OTEL_BSP_SCHEDULE_DELAY") ?? 5_000,
@@ -72,7 +77,7 @@ export class SpanExporter {
       getNumberFromEnv("OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT") ??
       Number.POSITIVE_INFINITY;
     this.#provider = new TracerProvider({
-      resource: resourceFromAttributes({ "service.name": serviceName, ...instance }),
+      resource: resourceFromAttributes({ ...attributesFromEnv(), "service.name": serviceName, ...instance }),
       sampler: new ParentBasedSampler({ root }),
       spanProcessors: [batches],
       spanLimits: { attributeValueLengthLimit },
@@ -98,7 +103,7 @@ export class SpanExporter {
 }
 
 /** Assembles the SDK's gRPC exporter from its components, because OTLPTraceExporter accepts no serializer. */
-function createOtlpExporter(address: string) {
+function createOtlpExporter(address: string): SdkExporter {
   const serializer: typeof ProtobufTraceSerializer = {
     ...ProtobufTraceSerializer,
     serializeRequest(spans) {
@@ -106,8 +111,10 @@ function createOtlpExporter(address: string) {
       return request && joinInt64s(request);
     },
   };
+  // This URL only selects plaintext. As a URL, the address would lose its scheme, and port 80.
+  const options = convertLegacyOtlpGrpcOptions({ url: "http://localhost" }, "TRACES");
   return createOtlpGrpcExportDelegate(
-    convertLegacyOtlpGrpcOptions({ url: `http://${address}` }, "TRACES"),
+    { ...options, url: collectorTarget(address) },
     serializer,
     "otlp_grpc_span_exporter",
     TraceExporterMetricsHelper,
@@ -115,6 +122,34 @@ function createOtlpExporter(address: string) {
     "TraceExportService",
     "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
   );
+}
+
+function reportingFailures(exporter: SdkExporter, onFailure: SpanExporterOptions["onFailure"]): SdkExporter {
+  let isFailing = false;
+  return {
+    export(spans, onResult) {
+      exporter.export(spans, (result) => {
+        const wasFailing = isFailing;
+        isFailing = result.code === ExportResultCode.FAILED;
+        if (isFailing && !wasFailing) onFailure(result.error);
+        onResult(result);
+      });
+    },
+    shutdown: () => exporter.shutdown(),
+  };
+}
+
+/**
+ * Parses `OTEL_RESOURCE_ATTRIBUTES` as etcd's SDK does. For one malformed pair, this SDK's detector would
+ * discard all others.
+ */
+function attributesFromEnv(): Record<string, string> {
+  const pairs = (getStringFromEnv("OTEL_RESOURCE_ATTRIBUTES") ?? "").split(",").flatMap((pair) => {
+    const [name = "", ...value] = pair.split("=");
+    const isValid = name.trim() !== "" && value.length > 0;
+    return isValid ? [[name.trim(), percentDecoded(value.join("=").trim())]] : [];
+  });
+  return Object.fromEntries(pairs);
 }
 
 function sdkAttributes(attributes: Attributes) {

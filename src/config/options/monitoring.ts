@@ -26,7 +26,7 @@ export const tracingOptions = {
   }),
   distributedTracingAddress: text("distributed-tracing-address", {
     default: "localhost:4317",
-    help: "Address of the OpenTelemetry collector (OTLP over gRPC).",
+    help: "Address of the OpenTelemetry collector (OTLP over gRPC), such as HOST:PORT or unix:///PATH.",
   }),
   distributedTracingServiceName: text("distributed-tracing-service-name", {
     default: "etcd",

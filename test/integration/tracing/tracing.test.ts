@@ -17,6 +17,7 @@ const traceId = "0af7651916cd43dd8448eb211c80319c";
 const parentId = "b7ad6b7169203331";
 /** A double cannot hold this ID. */
 const leaseId = 2n ** 62n + 77n;
+const resourceAttributes = "k8s.pod.name = etcd-0,service.name=other,broken,=x,note=a%2Cb;c=d,load=5%";
 /** The number of top-level spans that the calls below produce. */
 const calls = 8;
 
@@ -36,7 +37,11 @@ describe("distributed tracing", () => {
     server = await startFromSource({
       dir,
       // A standard OpenTelemetry variable, which shortens the default export delay of five seconds.
-      env: { ...cleanEnvironment(), OTEL_BSP_SCHEDULE_DELAY: "50" },
+      env: {
+        ...cleanEnvironment(),
+        OTEL_BSP_SCHEDULE_DELAY: "50",
+        OTEL_RESOURCE_ATTRIBUTES: resourceAttributes,
+      },
       flags: [
         "--enable-distributed-tracing",
         `--distributed-tracing-address=127.0.0.1:${collector.port}`,
@@ -90,7 +95,16 @@ describe("distributed tracing", () => {
     assert.equal(put.attributes["rpc.response.status_code"], undefined);
     assert.equal(put.attributes["key"], "k");
     assert.deepEqual(put.events, ["Send raft proposal", "Receive raft result"]);
-    assert.deepEqual(call.resource, { "service.name": "store", "service.instance.id": "one" });
+  });
+
+  it("adds the valid pairs of OTEL_RESOURCE_ATTRIBUTES to the resource, which the flags override", () => {
+    assert.deepEqual(named("put")[0]?.resource, {
+      "service.name": "store",
+      "service.instance.id": "one",
+      "k8s.pod.name": "etcd-0",
+      note: "a,b;c=d",
+      load: "5%",
+    });
   });
 
   it("uses etcd's attribute names", () => {
@@ -136,6 +150,7 @@ describe("distributed tracing", () => {
       serviceName: "stopping",
       instanceId: "",
       samplingRatePerMillion: 1_000_000,
+      onFailure() {},
     });
     exporter.startSpan("the last", undefined, {})?.end(0);
     // The flush has a time limit of one second, which a loaded host can exceed. The fake clock does not
