@@ -3,20 +3,18 @@
  * history of all keys from its start on, so it covers as few revisions as possible, and none if a few reads
  * suffice.
  */
-import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import type { Event, KeyValue } from "../../codec/gen/plain.ts";
 import type { CtlCall } from "./call.ts";
+import { type HistoryEnd, UnconfirmedHistoryError, watchUntil } from "./watch-until.ts";
 
 /** Each of these versions takes a round trip. */
 const walkedVersionsMax = 32;
 /** A page ends with the watch response that reaches one of these. */
 const pageEventsMax = 1000;
 const pageBytesMax = 4 * 1024 * 1024;
-/** Interval between progress requests. They must be repeated because an unsynced watch ignores them. */
-const progressIntervalMs = 50;
 
 export interface EventPage {
   /** Oldest first. */
@@ -26,7 +24,6 @@ export interface EventPage {
 }
 
 const putOf = (kv: KeyValue): Event => ({ type: 0, kv, prev_kv: undefined });
-export const revisionOf = ({ kv }: Event): bigint => kv?.mod_revision ?? 0n;
 
 export class KeyEvents {
   readonly #call: CtlCall;
@@ -39,14 +36,17 @@ export class KeyEvents {
     this.#key = key;
   }
 
-  /** Yields all events, in at least one page. */
+  /**
+   * Yields all events, in at least one page.
+   * @throws UnconfirmedHistoryError after the events that have arrived.
+   */
   async *all(): AsyncGenerator<EventPage> {
-    yield* this.#between(1n, (await this.#current()).endRevision);
+    yield* this.#between(1n, (await this.#current()).end);
   }
 
   /** Returns the latest `limit` events. */
   async latest(limit: number): Promise<EventPage> {
-    const { kv, endRevision } = await this.#current();
+    const { kv, end } = await this.#current();
     // Otherwise the key may have existed before, and only a watch finds a deletion.
     const hasEnough = kv !== undefined && kv.version >= limit;
     if (hasEnough && limit <= walkedVersionsMax) return this.#walkBack(kv, limit);
@@ -54,7 +54,7 @@ export class KeyEvents {
     const startRevision = hasEnough ? await this.#startOfLatest(kv, limit) : 1n;
     const events: Event[] = [];
     let compacted = 0n;
-    for await (const page of this.#between(startRevision, endRevision)) {
+    for await (const page of this.#between(startRevision, end)) {
       compacted = page.compacted;
       for (const event of page.events) events.push(event);
       if (events.length > 2 * limit) events.splice(0, events.length - limit);
@@ -64,10 +64,10 @@ export class KeyEvents {
     return { events: events.slice(-limit), compacted };
   }
 
-  /** No event is later than `endRevision`. */
-  async #current(): Promise<{ readonly kv: KeyValue | undefined; readonly endRevision: bigint }> {
+  async #current(): Promise<{ readonly kv: KeyValue | undefined; readonly end: HistoryEnd }> {
     const { kvs, header } = await this.#client.unary(range, { key: this.#key }, this.#call.timeout);
-    return { kv: kvs[0], endRevision: kvs[0]?.mod_revision ?? header?.revision ?? 0n };
+    const [kv] = kvs;
+    return { kv, end: { revision: kv?.mod_revision ?? header?.revision ?? 0n, hasEvent: kv !== undefined } };
   }
 
   async #at(revision: bigint, keys_only = false): Promise<KeyValue | undefined> {
@@ -101,61 +101,36 @@ export class KeyEvents {
   }
 
   /** Yields at least one page. A compacted `startRevision` yields all retained events. */
-  async *#between(startRevision: bigint, endRevision: bigint, compacted = 0n): AsyncGenerator<EventPage> {
+  async *#between(startRevision: bigint, end: HistoryEnd, compacted = 0n): AsyncGenerator<EventPage> {
     // Compaction keeps the version that was current, but no watch reports it.
     const survivor = compacted === 0n ? undefined : await this.#at(compacted);
     let events = survivor === undefined ? [] : [putOf(survivor)];
     let bytes = 0;
     let hasYielded = false;
 
-    for await (const found of this.#watch(startRevision, endRevision)) {
-      if (typeof found === "bigint") {
-        if (hasYielded) throw new Error("the history was compacted while it was being read; try again");
-        return yield* this.#between(found + 1n, endRevision, found);
-      }
+    try {
+      for await (const found of watchUntil(this.#call, this.#client, this.#key, startRevision, end)) {
+        if (typeof found === "bigint") {
+          if (hasYielded) throw new Error("the history was compacted while it was being read; try again");
+          events = [];
+          return yield* this.#between(found + 1n, end, found);
+        }
 
-      if (events.length >= pageEventsMax || bytes >= pageBytesMax) {
-        yield { events, compacted };
-        hasYielded = true;
-        events = [];
-        bytes = 0;
+        if (events.length >= pageEventsMax || bytes >= pageBytesMax) {
+          yield { events, compacted };
+          hasYielded = true;
+          events = [];
+          bytes = 0;
+        }
+        events = events.concat(found);
+        bytes += found.reduce((sum, { kv }) => sum + kv!.value.length, 0);
       }
-      events = events.concat(found);
-      bytes += found.reduce((sum, { kv }) => sum + kv!.value.length, 0);
+    } catch (error) {
+      // The value of a deleted key is of use even if later versions may be missing.
+      if (error instanceof UnconfirmedHistoryError && events.length > 0) yield { events, compacted };
+      throw error;
     }
     yield { events, compacted };
-  }
-
-  /** Yields the events up to `endRevision`, or ends with the revision of a compaction that removed some. */
-  async *#watch(startRevision: bigint, endRevision: bigint): AsyncGenerator<readonly Event[] | bigint> {
-    // A watch that starts after the latest revision would block until the next write.
-    if (startRevision > endRevision) return;
-
-    const { WatchMultiplexer } = await import("../../client/watch-multiplexer.ts");
-    const watcher = new WatchMultiplexer(this.#client);
-    const over = new AbortController();
-    void (async () => {
-      while (!over.signal.aborted) {
-        watcher.requestProgress();
-        await delay(progressIntervalMs, undefined, { signal: over.signal }).catch(() => {});
-      }
-    })();
-
-    try {
-      for await (const response of watcher.watch({ key: this.#key, startRevision })) {
-        if (response.compactRevision !== 0n) return yield response.compactRevision;
-        if (response.error !== undefined) throw new Error(response.error);
-        yield response.events.filter((event) => event.kv !== undefined && revisionOf(event) <= endRevision);
-
-        const last = response.events.at(-1);
-        const reached = last === undefined ? (response.header?.revision ?? 0n) : revisionOf(last);
-        if (reached >= endRevision) return;
-      }
-      throw new Error("the watch ended before the latest version");
-    } finally {
-      over.abort();
-      watcher.close();
-    }
   }
 }
 
