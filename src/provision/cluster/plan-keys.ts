@@ -9,7 +9,7 @@ import { describeShortage } from "../../runtime/spare-memory.ts";
 import type { FileKey } from "../file/key-list.ts";
 import { FileError } from "../file/node.ts";
 import type { ClusterConnection } from "./connection.ts";
-import { type KeyRange, prefixRange, readRange } from "./read-range.ts";
+import { type KeyRange, outermost, prefixRange, readRange } from "./read-range.ts";
 
 export interface KeyChange {
   /** A binary string. */
@@ -74,12 +74,6 @@ export async function planKeys(
 /** Returns the lease that a write attaches to its key. */
 export const newLeaseOf = ({ wanted, isLeased }: KeyChange): bigint | undefined =>
   isLeased ? undefined : wanted?.lease;
-
-/** Sorts the prefixes, and omits those that another one covers. */
-function outermost(prefixes: readonly string[]): string[] {
-  const sorted = [...new Set(prefixes)].sort();
-  return sorted.filter((prefix) => !sorted.some((other) => other !== prefix && prefix.startsWith(other)));
-}
 
 class Comparison {
   readonly deletions: KeyChange[] = [];

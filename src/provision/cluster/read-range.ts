@@ -12,7 +12,7 @@ export interface KeyRange {
 
 export interface Page {
   readonly kvs: readonly KeyValue[];
-  /** The number of keys in the entire range. */
+  /** The number of keys in the range. Keys that are not UTF-8 may be counted only when they are reached. */
   readonly total: number;
   readonly revision: bigint;
 }
@@ -22,19 +22,63 @@ const firstPageKeys = 8;
 const pageKeysMax = 4_096;
 const pageBytes = 2 * 1024 * 1024;
 const zero = Uint8Array.of(0);
+/** The last code point, which is also a valid bound for a server that stores its keys as text. */
+const textEnd = new TextEncoder().encode("\u{10ffff}");
 
 export const prefixRange = (prefix: Uint8Array): KeyRange => ({
   key: prefix.length === 0 ? zero : prefix,
   range_end: prefixEnd(prefix),
 });
 
+/** Sorts prefixes, which are binary strings, and omits those that another one covers. */
+export function outermost(prefixes: readonly string[]): string[] {
+  const sorted = [...new Set(prefixes)].sort();
+  return sorted.filter((prefix) => !sorted.some((other) => other !== prefix && prefix.startsWith(other)));
+}
+
 /**
- * Yields the keys in order, in at least one page. A `revision` of 0 is the current one.
- *
+ * Divides a range without an end into a bounded one, and a rest that is usually empty. kine does not read the
+ * end `\0` as "all further keys", and omits keys without an error.
+ */
+export function boundedParts(keys: KeyRange): KeyRange[] {
+  const isOpen = Buffer.compare(keys.range_end, zero) === 0;
+  if (!isOpen || Buffer.compare(keys.key, textEnd) >= 0) return [keys];
+
+  return [
+    { key: keys.key, range_end: textEnd },
+    { key: textEnd, range_end: zero },
+  ];
+}
+
+/**
+ * Yields the keys in order, in at least one page. `at` is the revision, or 0 for the current one.
+ * @throws Error if the server returns fewer keys than it has counted.
+ */
+export async function* readRange(
+  connection: ClusterConnection,
+  keys: KeyRange,
+  at: bigint,
+): AsyncGenerator<Page, void, undefined> {
+  let revision = at;
+  let count = 0;
+  for (const part of boundedParts(keys)) {
+    const earlierCount = count;
+    let total = 0;
+    for await (const page of pagesOf(connection, part, revision)) {
+      revision = page.revision;
+      count += page.kvs.length;
+      total = earlierCount + page.total;
+      yield { ...page, total };
+    }
+    if (count < total) throw new Error(`the server has counted ${total} keys, but returned only ${count}`);
+  }
+}
+
+/**
  * A stream is preferred: the server cuts it by bytes, and does not count the remaining keys for each page.
  * Single calls read whatever the stream has left, because the server is older than etcd 3.7 or has failed.
  */
-export async function* readRange(
+async function* pagesOf(
   connection: ClusterConnection,
   keys: KeyRange,
   at: bigint,
@@ -46,7 +90,7 @@ export async function* readRange(
 
   let last = first.kvs.at(-1);
   const rest = (): Request => ({ ...keys, key: concatBytes([last!.key, zero]), revision });
-  if (!first.more) return;
+  if (!first.more || last === undefined) return;
 
   for await (const { kvs, isLast } of streamed(connection, rest())) {
     last = kvs.at(-1) ?? last;
@@ -61,7 +105,7 @@ export async function* readRange(
 
     const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
     limit = Math.min(pageKeysMax, 2 * kvs.length, Math.ceil((kvs.length * pageBytes) / bytes));
-    hasMore = more;
+    hasMore = more && last !== undefined;
   }
 }
 

@@ -9,3 +9,4 @@ await import("../../integration/provisioning/accounts.test.ts");
 await import("../../integration/provisioning/browse.test.ts");
 await import("../../integration/provisioning/faults.test.ts");
 await import("../../integration/provisioning/keys.test.ts");
+await import("./other-servers.ts");
