@@ -67,10 +67,10 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   return { values, old, removed, given, configFile: own["config-file"], version: own.version, help, rest };
 }
 
-/** Stores a value. The last value wins, except that feature gates and the files of a seed accumulate. */
+/** Stores a value. The last value wins, except that feature gates and etclite's own lists accumulate. */
 export function put(values: Map<FieldName, Plain>, field: FieldName, value: Plain): void {
   const before = values.get(field);
-  if (field === "seedFile" && Array.isArray(before)) {
+  if (options[field].isExtension && Array.isArray(before)) {
     values.set(field, before.concat(value));
     return;
   }
@@ -94,6 +94,10 @@ export function adviceOn(error: UsageError, args: readonly string[]): string | u
   const field = fieldOfFlag(error.flag);
   return expectationOf(field ? options[field].kind : replacementOf(error.flag)?.kind);
 }
+
+export const configFileAdvice = "to read a configuration file, pass --config-file FILE";
+
+export const looksLikeConfigFile = (arg: string): boolean => /\.(?:ya?ml|json|conf)$/i.test(arg);
 
 /** "standby" was a cluster state in etcd 0.4. Its modern equivalent is a learner. */
 export const standby =

@@ -27,5 +27,14 @@ export const duration = (name: string, usage: string, valueMs = 0): Flag => ({
   usage,
 });
 
+/** Each occurrence adds one item, which may contain commas. */
+export const repeatable = (name: string, usage: string): Flag => ({
+  name,
+  kind: "strings",
+  default: [],
+  keepsCommas: true,
+  usage: `${usage} (repeatable)`,
+});
+
 /** The path of a file or directory that the command may create. */
 export const newPath = (name: string, usage: string): Flag => ({ ...text(name, usage), isNewPath: true });

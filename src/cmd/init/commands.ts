@@ -2,7 +2,7 @@
 import { messageOf } from "../../lib/caught.ts";
 import { printableMessage } from "../../lib/printable.ts";
 import { type Command, type CommandCall, type CommandOutput, runCommand } from "../flags/command.ts";
-import { bool, newPath, text } from "../flags/define-flag.ts";
+import { bool, newPath, repeatable, text } from "../flags/define-flag.ts";
 
 /** Loads the implementation only when the command runs. It rejects with a message for the operator. */
 const action =
@@ -114,7 +114,7 @@ the members retire all earlier secrets and remove the evicted ones.`,
     checkArgs: (args) => (args.length > 0 ? `accepts 0 arg(s), received ${args.length}` : undefined),
     flags: [
       configFile,
-      text("evict", "The names of the stolen members, separated by commas"),
+      repeatable("evict", "The names of the stolen members, separated by commas"),
       bool("finish", "Retire the old secret. Run this once, on any host"),
       bool("force", "Continue although a host or a client is cut off, or an eviction needs another step"),
     ],

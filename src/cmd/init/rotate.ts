@@ -69,7 +69,7 @@ export async function rotate(call: CommandCall): Promise<void> {
 
   const host = await readHostConfig(configFileOf(call));
   const rotation = { call, host, file: await readSecretFile(host.clusterSecretFile) };
-  if (isEviction) return evict(rotation, listOf(flags.string("evict")));
+  if (isEviction) return evict(rotation, [...new Set(listOf(flags.strings("evict")))]);
 
   const step = flags.bool("finish") ? finish : start;
   await withClient(host, await endpointsOf(host), (client) => step(rotation, client));

@@ -189,6 +189,13 @@ describe("roles and users in a file", { timeout }, () => {
     await root.run("user add editor:p --grant /config/");
     const { roles } = JSON.parse(await root.run("export --auth /nothing/"));
     assert.deepEqual([roles.viewer, roles.editor], [["read:/config/"], ["readwrite:/config/"]]);
+
+    await root.run("user add edge:p --grant /own,1/ --grant read:/a/ --grant write:/a/ --grant-key read:/k");
+    assert.deepEqual(JSON.parse(await root.run("export --auth /nothing/")).roles.edge, [
+      "readwrite:/a/",
+      { access: "read", key: "/k" },
+      "readwrite:/own,1/",
+    ]);
     assert.match((await root.try("user add all:p --grant read:")).err, /expected a prefix after "read:"/);
   });
 });

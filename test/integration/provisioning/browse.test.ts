@@ -121,6 +121,20 @@ describe("browsing keys", () => {
     }),
   );
 
+  it("ls and export include the keys beyond all text", { timeout }, () =>
+    withSite(async ({ ctl, client }) => {
+      const keys = ["00", "61", "f48fbfbe", "f48fbfbf", "f48fbfbf2f61", "ff", "ffff2f61"];
+      for (const key of keys) await client.kv.put(Buffer.from(key, "hex"), "v");
+
+      assert.equal(JSON.parse(await ctl.run("export")).length, keys.length);
+      const listed = linesOf(await ctl.run("ls -w json")).map((line) => JSON.parse(line).key);
+      assert.deepEqual(
+        listed.map((key) => Buffer.from(key, "base64").toString("hex")),
+        keys.map((key) => key.replace(/2f61$/, "2f")),
+      );
+    }),
+  );
+
   it("ls and diff print a line of JSON for each entry", { timeout }, () =>
     withSite(async ({ ctl, client }) => {
       const parsed = async (line: string) => linesOf(await ctl.run(line)).map((text) => JSON.parse(text));
@@ -144,6 +158,10 @@ describe("browsing keys", () => {
         ],
       );
       assert.equal(await ctl.run(`diff ${from}`), "~ a/changed = old -> new\n- a/gone = old\n+ b = new\n");
+      assert.equal(
+        await ctl.run(`diff ${from} --prefix b --prefix a/g --prefix a/go`),
+        "- a/gone = old\n+ b = new\n",
+      );
     }),
   );
 });

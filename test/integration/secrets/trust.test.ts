@@ -393,6 +393,24 @@ describe("an eviction", () => {
       /^0 .*What remains.*pre-shared token of auth-token/s,
     );
   });
+
+  it("includes the names of every --evict", slow, async () => {
+    const host = new Host(generateSecret(), 0);
+    const members = ["a", "b", "c", "d", "e"].map((name, at) => `${name}=https://127.0.0.1:${at + 1}`);
+    const configFile = newPath("etclite.yml");
+    writeFileSync(
+      configFile,
+      `name: a\ninitial-cluster: ${members}\ncluster-secret-file: ${host.secretFile}\n`,
+    );
+
+    let printed = "";
+    const output = { out() {}, err: (text: string) => (printed += text) };
+    const evict = (...flags: string[]) =>
+      runInit(["rotate", `--config-file=${configFile}`, ...flags], output);
+    assert.equal(await evict("--evict=d", "--evict=e"), 0, printed);
+    assert.equal(await evict("--evict=d,e"), 0, printed);
+    assert.match(printed, /already has a secret that evicts d, e\./);
+  });
 });
 
 describe("three members", () => {

@@ -1,9 +1,10 @@
 /** `diff`: lists the keys that differ between two revisions by merging two paginated range reads. */
 import type { Client } from "../../../client/client.ts";
 import type { KeyValue } from "../../../codec/gen/plain.ts";
+import { fromBinaryKey, toBinaryKey } from "../../../lib/binary-key.ts";
 import { goInt64 } from "../../../lib/go-number.ts";
 import { ClusterConnection } from "../../../provision/cluster/connection.ts";
-import { prefixRange, readRange } from "../../../provision/cluster/read-range.ts";
+import { outermost, prefixRange, readRange } from "../../../provision/cluster/read-range.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
 import { type Json, jsonLine, messageJson } from "../print/go-json.ts";
@@ -18,10 +19,11 @@ export async function diff(call: CtlCall): Promise<undefined> {
 
   const [from, to = 0n] = args.map(parseRevision);
   const client = await call.client();
-  const prefix = bytesOf(call.flags.string("prefix"));
+  const given = call.flags.strings("prefix").map((prefix) => toBinaryKey(bytesOf(prefix)));
+  const prefixes = given.length === 0 ? [""] : outermost(given);
 
-  const older = rows(call, client, prefix, from!);
-  const newer = rows(call, client, prefix, to);
+  const older = rows(call, client, prefixes, from!);
+  const newer = rows(call, client, prefixes, to);
   await orExit(compare(call, older, newer));
 }
 
@@ -80,8 +82,14 @@ function compareKeys(a: KeyValue | undefined, b: KeyValue | undefined): number {
   return Buffer.compare(a.key, b.key);
 }
 
-async function* rows(call: CtlCall, client: Client, prefix: Uint8Array, revision: bigint): Rows {
+async function* rows(call: CtlCall, client: Client, prefixes: readonly string[], at: bigint): Rows {
   const connection = new ClusterConnection(client, call.flags.durationMs("command-timeout"));
-  for await (const { kvs } of readRange(connection, prefixRange(prefix), revision)) yield* kvs;
+  let revision = at;
+  for (const prefix of prefixes) {
+    for await (const page of readRange(connection, prefixRange(fromBinaryKey(prefix)), revision)) {
+      revision = page.revision;
+      yield* page.kvs;
+    }
+  }
   return undefined;
 }

@@ -3,7 +3,12 @@ import * as methods from "../../../client/methods/auth.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import { ClusterConnection } from "../../../provision/cluster/connection.ts";
 import { remoteAccounts } from "../../../provision/cluster/remote-accounts.ts";
-import { type Permission, prefixPermission, splitGrant } from "../../../provision/file/permissions.ts";
+import {
+  byRange,
+  type Permission,
+  prefixPermission,
+  splitGrant,
+} from "../../../provision/file/permissions.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { bytesOf, textOf } from "../words.ts";
@@ -42,19 +47,24 @@ async function newUser(call: CtlCall, arg: string): Promise<{ name: string; pass
   return { name: arg.slice(0, colon), password: arg.slice(colon + 1) };
 }
 
-/** Returns what `--grant` or `--grant-key` requests. Without a type of access, that is "readwrite". */
-function permissionFromFlags({ flags }: CtlCall): Permission | undefined {
-  const prefix = flags.string("grant");
-  const singleKey = flags.string("grant-key");
-  if (prefix !== "" && singleKey !== "") badArguments("--grant and --grant-key are mutually exclusive");
+/** Returns what `--grant` and `--grant-key` request. Without a type of access, that is "readwrite". */
+function permissionsFromFlags({ flags }: CtlCall): Permission[] {
+  const grantsOf = (flag: string, noun: string) =>
+    flags
+      .strings(flag)
+      .filter((text) => text !== "")
+      .map((text) => {
+        const grant = toBinaryKey(bytesOf(text));
+        const { access, target } = splitGrant(grant) ?? { access: "readwrite" as const, target: grant };
+        // An empty prefix would grant every key, and may be a variable that is unset.
+        if (target === "") badArguments(`expected a ${noun} after "${grant}"`);
+        return { access, target };
+      });
 
-  const grant = toBinaryKey(bytesOf(prefix || singleKey));
-  if (grant === "") return undefined;
-
-  // An empty prefix would grant every key, and may be a variable that is unset.
-  const { access, target } = splitGrant(grant) ?? { access: "readwrite", target: grant };
-  if (target === "") badArguments(`expected a ${prefix ? "prefix" : "key"} after "${grant}"`);
-  return prefix ? prefixPermission(access, target) : { access, key: target, end: "" };
+  const prefixes = grantsOf("grant", "prefix").map(({ access, target }) => prefixPermission(access, target));
+  const keys = grantsOf("grant-key", "key").map(({ access, target }) => ({ access, key: target, end: "" }));
+  // The server keeps one permission for each range, so read and write must be joined.
+  return [...byRange([...prefixes, ...keys]).values()];
 }
 
 export async function add(call: CtlCall): Promise<undefined> {
@@ -62,19 +72,19 @@ export async function add(call: CtlCall): Promise<undefined> {
   // Throws if the password is not UTF-8.
   textOf(password);
 
-  const permission = permissionFromFlags(call);
+  const permissions = permissionsFromFlags(call);
 
   const client = await call.client();
   const options = { no_password: call.flags.bool("no-password") };
   const response = await orExit(client.unary(methods.userAdd, { name, password, options }));
   await call.display("userAdd", { user: name, response });
 
-  if (permission === undefined) return;
+  if (permissions.length === 0) return;
 
   // An existing role could have other permissions and other users, so it is an error.
   const store = remoteAccounts(new ClusterConnection(client, call.flags.durationMs("command-timeout")));
   await orExit(store.addRole(name));
-  await orExit(store.grantPermission(name, permission));
+  for (const permission of permissions) await orExit(store.grantPermission(name, permission));
   const granted = await orExit(client.unary(methods.userGrantRole, { user: name, role: name }));
   await call.display("userGrant", { user: name, role: name, response: granted });
 }

@@ -1,6 +1,6 @@
 /** Definitions of the auth, role and user commands. */
 import type { Command } from "../../flags/command.ts";
-import { bool, text } from "../../flags/define-flag.ts";
+import { bool, repeatable, text } from "../../flags/define-flag.ts";
 import type { Runner } from "../define-command.ts";
 
 const group = "Authentication commands";
@@ -88,13 +88,13 @@ function user(run: Runner, showsExtensions: boolean): Command {
           text("new-user-password", "Supply password from the command line flag"),
           bool("no-password", "Create a user without password (CN based auth only)"),
           {
-            ...text(
+            ...repeatable(
               "grant",
               "Also create a role with the user's name that may read and write this key prefix, or only read:PREFIX or write:PREFIX",
             ),
             isHidden: !showsExtensions,
           },
-          { ...text("grant-key", "Like --grant, for a single key"), isHidden: !showsExtensions },
+          { ...repeatable("grant-key", "Like --grant, for a single key"), isHidden: !showsExtensions },
         ],
         run: run(async () => (await load()).add),
       },

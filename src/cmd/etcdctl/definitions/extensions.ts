@@ -1,6 +1,6 @@
 /** Definitions of the commands that etclite adds to etcdctl. */
 import type { Command } from "../../flags/command.ts";
-import { bool, int, newPath, text } from "../../flags/define-flag.ts";
+import { bool, int, newPath, repeatable, text } from "../../flags/define-flag.ts";
 import type { Runner } from "../define-command.ts";
 
 const group = "etclite extensions";
@@ -94,13 +94,7 @@ const importCommand = (run: Runner): Command => ({
   group,
   flags: [
     bool("dry-run", "show the changes, and write nothing"),
-    {
-      name: "prune",
-      kind: "strings",
-      default: [],
-      keepsCommas: true,
-      usage: "delete the keys below this prefix that the files lack, unless they have a lease (repeatable)",
-    },
+    repeatable("prune", "delete the keys below this prefix that the files lack, unless they have a lease"),
     text("under", "store each value of any YAML or JSON file as a key below this prefix"),
   ],
   run: run(async () => (await import("../commands/import.ts")).importFiles),
@@ -120,7 +114,7 @@ export function extensionCommands(run: Runner): readonly Command[] {
       use: "diff [options] <revision> [revision]",
       short: "Shows the changes between two revisions (the second defaults to the latest)",
       group,
-      flags: [text("prefix", "compare only keys with this prefix")],
+      flags: [repeatable("prefix", "compare only keys with this prefix")],
       run: run(async () => (await import("../commands/diff.ts")).diff),
     },
     {
