@@ -1,6 +1,8 @@
 /** Top-level help and unknown-command errors of `etclite`. Not used when the binary is invoked as etcd. */
 
+import { looksLikeConfigFile } from "../config/command-line.ts";
 import { nearMiss } from "../lib/near-miss.ts";
+import { shellWord } from "../lib/shell-word.ts";
 import { processIo } from "./etcdctl/io.ts";
 import { ctlCommands } from "./etcdctl/main.ts";
 import { utlCommands } from "./etcdutl/main.ts";
@@ -72,7 +74,9 @@ export async function handleHelpOrUnknownCommand(
 
   const isHelp = first === "help" || first.startsWith("-");
   if (!isHelp) {
-    const suggestion = suggestCommand(first);
+    const suggestion = looksLikeConfigFile(first)
+      ? `--config-file ${shellWord(first)}`
+      : suggestCommand(first);
     const hint = suggestion ? `; did you mean "etclite ${suggestion}"?` : "";
     err(`etclite: unknown command ${JSON.stringify(first)}${hint}\n`);
     err('Run "etclite help" for usage.\n');

@@ -8,7 +8,14 @@ import { errnoMessage } from "../lib/errno-message.ts";
 import { type AssembleOptions, assembleConfig } from "./assemble.ts";
 import { bitnamiVariables } from "./bitnami.ts";
 import { UnsetAdvertiseClientUrls } from "./check.ts";
-import { adviceOn, type CommandLine, put, readCommandLine } from "./command-line.ts";
+import {
+  adviceOn,
+  type CommandLine,
+  configFileAdvice,
+  looksLikeConfigFile,
+  put,
+  readCommandLine,
+} from "./command-line.ts";
 import {
   type Config,
   ConfigError,
@@ -100,7 +107,10 @@ export async function loadConfig(sources: ConfigSources): Promise<Loaded> {
   try {
     if (line.rest.length > 0) {
       const stray = redactArgs(sources.args).at(-line.rest.length);
-      throw new ConfigError(`${JSON.stringify(stray)} is not a valid flag`);
+      const isFile = line.given.has("config") || looksLikeConfigFile(line.rest[0]!);
+      throw new ConfigError(
+        `${JSON.stringify(stray)} is not a valid flag${isFile ? `; ${configFileAdvice}` : ""}`,
+      );
     }
     if (line.version) return { kind: "version" };
     const config = await fromSources(sources, line, notices, (resolved) => {
@@ -133,6 +143,9 @@ async function fromSources(
   };
   const configFile = line.configFile === "" ? (env[configFileVariable] ?? "") : line.configFile;
   if (configFile !== "") return fromFile(configFile, sources, line, shared);
+
+  // etcd accepts this flag of its early versions, and does not mention it.
+  if (line.given.has("config")) notices.push(ignoredNotice(`--config has no effect: ${configFileAdvice}`));
 
   const variables = sources.flagsOverrideVariables ? withoutVariablesOf(line, env) : env;
   const fromEnv = readEnvironment(variables, line.given);
