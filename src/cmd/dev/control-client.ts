@@ -7,10 +7,10 @@ import { lstatSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ConfigError } from "../../config/config.ts";
+import { describeFailure } from "../../lib/caught.ts";
 import { requestText } from "../../transport/http1/client/request-text.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { unsetCommands } from "./client-variables.ts";
-import { describeError } from "./settings.ts";
 
 interface Advertised {
   readonly clientPort: number;
@@ -74,7 +74,7 @@ export async function sendControl(name: string, { flags, args, output }: Command
     output.out(`${lines.join("\n")}\n`);
     return 0;
   } catch (error) {
-    output.err(`etclite dev ${name}: ${describeError(error)}\n`);
+    output.err(`etclite dev ${name}: ${describeFailure(error)}\n`);
     return 1;
   }
 }

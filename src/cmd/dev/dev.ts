@@ -2,6 +2,7 @@
 import { existsSync, statSync } from "node:fs";
 import { EtcdCluster } from "../../embed/local-cluster/cluster.ts";
 import type { EtcdClusterOptions } from "../../embed/local-cluster/options.ts";
+import { describeFailure } from "../../lib/caught.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { contextPath } from "../etcdctl/context-file.ts";
 import { processIo } from "../etcdctl/io.ts";
@@ -11,7 +12,7 @@ import { unsetCommands } from "./client-variables.ts";
 import { advertise } from "./control-client.ts";
 import { openControlServer } from "./control-server.ts";
 import { exportCommands, unknownControl } from "./controls.ts";
-import { clusterOptions, describeError, skippedSeedNotice } from "./settings.ts";
+import { clusterOptions, skippedSeedNotice, unknownPasswordsNotice } from "./settings.ts";
 import { readCommands } from "./terminal.ts";
 
 /**
@@ -42,17 +43,27 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
     );
   }, startupHintDelayMs);
   try {
-    const command = { hasFaults: true, prefersDefaultPorts: true, controlUrl: control.url };
+    let notices = "";
+    const onUnknownPasswords = () => {
+      notices += unknownPasswordsNotice;
+    };
+    const command = {
+      hasFaults: true,
+      prefersDefaultPorts: true,
+      controlUrl: control.url,
+      onUnknownPasswords,
+    };
     const options = await clusterOptions(flags, output.err, command);
     cluster = await EtcdCluster.start({ ...options, onFatal, signal });
     clearTimeout(hintTimer);
     withdraw = advertise(cluster.endpoints[0]!, control.url);
-    output.out(banner(cluster, options, control.url, skippedSeedNotice(flags, cluster.isSeeded)));
+    notices += skippedSeedNotice(flags, cluster.isSeeded);
+    output.out(banner(cluster, options, control.url, notices));
     readCommands(cluster, output);
     return await stop.requested;
   } catch (error) {
     if (signal.aborted) return await stop.requested;
-    return fail(describeError(error));
+    return fail(describeFailure(error));
   } finally {
     clearTimeout(hintTimer);
     withdraw?.();
@@ -65,7 +76,7 @@ function banner(
   cluster: EtcdCluster,
   { dataDir, port, witness }: EtcdClusterOptions,
   controlUrl: string,
-  seedNotice: string,
+  notices: string,
 ): string {
   const { endpoints } = cluster;
   const members = endpoints.length === 1 ? "one member" : `${endpoints.length} members`;
@@ -82,7 +93,7 @@ function banner(
     ? "Port 2379 is in use. Without the variables below, connect() and etcdctl reach that other server.\n\n"
     : "";
   return `etclite is running with ${members}${witness ? " and a witness" : ""}. ${storage}.
-${seedNotice}
+${notices}
 ${endpoints.map((endpoint, at) => `  m${at + 1}  ${endpoint}\n`).join("")}
 ${portWarning}Console:  ${endpoints[0]}/console
 Clients:  ${[...unsetCommands(process.env), ...exportCommands(Object.fromEntries(shown))].join("\n          ")}${warning}

@@ -1,9 +1,10 @@
 /** `etclite run -- COMMAND`: starts a temporary cluster, runs the command, and stops the cluster. */
 
 import { EtcdCluster } from "../../embed/local-cluster/cluster.ts";
+import { describeFailure } from "../../lib/caught.ts";
 import type { CommandCall } from "../flags/command.ts";
 import { isClientVariable } from "./client-variables.ts";
-import { clusterOptions, describeError, skippedSeedNotice } from "./settings.ts";
+import { clusterOptions, skippedSeedNotice, unknownPasswordsNotice } from "./settings.ts";
 import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn-command.ts";
 
 /**
@@ -25,14 +26,15 @@ export async function runWithServer({ flags, args, output }: CommandCall): Promi
     isBroken = true;
     fail(`the server failed: ${error.message}`, internalFailureStatus);
   };
+  const onUnknownPasswords = () => output.err(unknownPasswordsNotice);
   let cluster: EtcdCluster;
   try {
     cluster = await EtcdCluster.start({
-      ...(await clusterOptions(flags, output.err, { hasFaults: false })),
+      ...(await clusterOptions(flags, output.err, { hasFaults: false, onUnknownPasswords })),
       onFatal,
     });
   } catch (error) {
-    return fail(describeError(error), internalFailureStatus);
+    return fail(describeFailure(error), internalFailureStatus);
   }
   try {
     if (signals.early) return statusOfSignal(signals.early);

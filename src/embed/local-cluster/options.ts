@@ -91,6 +91,8 @@ export interface CommandOptions {
   readonly prefersDefaultPorts?: boolean;
   /** The origin of the control server. */
   readonly controlUrl?: string;
+  /** Called at the start if the data has authentication enabled, but the options give no user a password. */
+  readonly onUnknownPasswords?: () => void;
 }
 
 export interface MemberStatus {
