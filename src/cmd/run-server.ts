@@ -16,6 +16,7 @@ import { messageOf, toError } from "../lib/caught.ts";
 import { type Logger, withStatus } from "../lib/logger.ts";
 import { waitAtMost } from "../lib/wait-at-most.ts";
 import { withoutSecrets } from "../lib/without-secrets.ts";
+import type { LoadedFile } from "../member/monitoring/edited-config.ts";
 import { describeAccessError } from "../runtime/files/access-error.ts";
 import { openLogOutput } from "../runtime/logs/log-output.ts";
 import { reservationLimit } from "../runtime/process/reservation-limit.ts";
@@ -38,7 +39,13 @@ const unstartedStopMs = 5_000;
  * once it is ready.
  */
 export async function runServer(args: readonly string[], showsUrls: boolean): Promise<number> {
-  const loaded = await loadConfig({ ...hostSources, args, env: process.env });
+  let file: LoadedFile | undefined;
+  const readFile = async (path: string): Promise<string> => {
+    file = { path, text: await hostSources.readFile(path), variables: process.env };
+    return file.text;
+  };
+
+  const loaded = await loadConfig({ ...hostSources, readFile, args, env: process.env });
   switch (loaded.kind) {
     case "version": {
       const { versionText } = await import("../member/version.ts");
@@ -60,7 +67,7 @@ export async function runServer(args: readonly string[], showsUrls: boolean): Pr
     case "invalid":
       return reportInvalidConfig(args, loaded.notices, loaded.logging, loaded.exitStatus);
     case "config":
-      return start(args, loaded.config, loaded.notices, showsUrls);
+      return start(args, { ...loaded, file }, showsUrls);
   }
 }
 
@@ -76,12 +83,14 @@ async function reportInvalidConfig(
   return status;
 }
 
-async function start(
-  args: readonly string[],
-  config: Config,
-  notices: readonly Notice[],
-  showsUrls: boolean,
-): Promise<number> {
+interface LoadedConfig {
+  readonly config: Config;
+  readonly notices: readonly Notice[];
+  readonly file: LoadedFile | undefined;
+}
+
+async function start(args: readonly string[], loaded: LoadedConfig, showsUrls: boolean): Promise<number> {
+  const { config, notices } = loaded;
   const log = await openServerLog(config.logging).catch((error) => reportUnusableLog(args, config, error));
   if (log === undefined) return 1;
 
@@ -98,7 +107,7 @@ async function start(
   const stop = untilStopped(logger);
   stop.signal.addEventListener("abort", () => service?.stopping());
   const memberLogger = service === undefined ? logger : withStatus(logger, service);
-  const status = await serve(config, memberLogger, stop, async (clientPorts) => {
+  const status = await serve(loaded, memberLogger, stop, async (clientPorts) => {
     service?.serving();
     if (!showsUrls) return;
     if (isatty(2)) {
@@ -119,7 +128,7 @@ async function start(
 
 /** Runs a member until a signal or a fatal error stops it, and resolves to the exit status. */
 async function serve(
-  config: Config,
+  { config, file }: LoadedConfig,
   logger: Logger,
   stop: Stop,
   onReady: (clientPorts: readonly number[]) => void,
@@ -128,6 +137,7 @@ async function serve(
   let hasStarted = false;
   const running = runMember({
     config,
+    file,
     logger,
     signal: stop.signal,
     onReady(clientPorts) {

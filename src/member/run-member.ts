@@ -13,6 +13,7 @@ import { refreshSystemMemory } from "../runtime/memory/system-memory.ts";
 import { holdProcess } from "../runtime/process/lifetime.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { RunningMember } from "./member.ts";
+import { EditedConfig, type LoadedFile } from "./monitoring/edited-config.ts";
 import { probePorts } from "./ports/listen.ts";
 import { memoryBudgetOf } from "./settings.ts";
 import { announceMemoryLimit } from "./startup/announce-start.ts";
@@ -21,6 +22,8 @@ import { superviseMember } from "./supervise-member.ts";
 
 export interface RunOptions {
   readonly config: Config;
+  /** The source of `config`, if that is a file. */
+  readonly file?: LoadedFile | undefined;
   readonly logger: Logger;
   /** Requests shutdown. */
   readonly signal: AbortSignal;
@@ -34,7 +37,9 @@ export interface RunOptions {
  * Resolves when the member has stopped, on request or after its removal from the cluster.
  * @throws ConfigError or a system error if the member cannot start, and possibly the error of `onFatal`.
  */
-export async function runMember({ config, logger, signal, onReady, onFatal }: RunOptions): Promise<void> {
+export async function runMember(options: RunOptions): Promise<void> {
+  const { config, file, logger, signal, onReady, onFatal } = options;
+  const editedConfig = file && (await EditedConfig.of(file, systemClock));
   await waitForDisks(config, logger, signal);
   if (signal.aborted) return;
 
@@ -76,6 +81,7 @@ export async function runMember({ config, logger, signal, onReady, onFatal }: Ru
     signal,
     peers: true,
     replacesEtcd: true,
+    editedConfig,
     lastingMetrics: new Metrics(),
     mayWait: () => true,
     onServing(member, isReady) {

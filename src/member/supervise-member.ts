@@ -64,6 +64,7 @@ export interface SuperviseOptions
     | "faults"
     | "startKind"
     | "replacesEtcd"
+    | "editedConfig"
     | "onProblems"
   > {
   /** Requests a shutdown. */

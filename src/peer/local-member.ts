@@ -67,7 +67,7 @@ export interface LocalRaftLog {
 export interface LocalMember {
   readonly cluster: Pick<Cluster, "members" | "downgrade">;
   readonly log: LocalRaftLog;
-  readonly status: Pick<MemberStatus, "versions" | "report">;
+  readonly status: Pick<MemberStatus, "versions" | "freshReport">;
   readonly absentPeers?: Pick<AbsentPeers, "add">;
   /** `--audit-log`. */
   readonly audit?: Pick<AuditLog, "linesAt"> | undefined;

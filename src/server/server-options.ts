@@ -75,6 +75,8 @@ export interface EtcdServerOptions extends StateMachineOptions {
   readonly reportDetails?:
     | (() => Pick<MemberReport, "metrics" | "etcliteVersion" | "secret" | "ignoredSettings" | "notices">)
     | undefined;
+  /** Updates the details that take I/O. It settles within a short time, and never rejects. */
+  readonly refreshDetails?: (() => Promise<void> | undefined) | undefined;
   /** Whether the client ports are open. By default they are. */
   readonly isListening?: (() => boolean) | undefined;
   /** Whether a store that has never had a key must keep its clients waiting. By default it serves them. */

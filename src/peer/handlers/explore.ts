@@ -16,14 +16,17 @@ export const reportPath = "/etclite/report";
  */
 export const absenceHeader = "X-Etclite-Absent";
 
-export function handleReport(exchange: Exchange, member: Pick<LocalMember, "status" | "absentPeers">): void {
+export async function handleReport(
+  exchange: Exchange,
+  member: Pick<LocalMember, "status" | "absentPeers">,
+): Promise<void> {
   if (!exchange.allows("GET")) return;
 
   const [reason = "", sender = ""] = exchange.header(absenceHeader.toLowerCase()).split(" ");
   if (isAbsenceReason(reason) && sender !== "")
     member.absentPeers?.add({ member: decodeLeniently(sender), reason });
 
-  const body = toBinary("MemberState", member.status.report());
+  const body = toBinary("MemberState", await member.status.freshReport());
   exchange.respond(200, { "Content-Type": "application/protobuf" }, body);
 }
 

@@ -12,6 +12,23 @@ it("reports `No problems` only if the status succeeds", () => {
   assert.equal(verdictOf(1, "", 5), "1 problem. The quorum is not at risk.");
 });
 
+it("says that the cluster rejects writes only if no member would accept them", async () => {
+  const verdictWith = async (...alarms: string[]) => {
+    const members = alarms.map((alarm, at) => ({
+      member: { ID: BigInt(at + 1), name: `m${at + 1}` },
+      status: { header: { revision: 1n }, leader: 1n, errors: alarm ? [`memberID:1 alarm:${alarm}`] : [] },
+      problems: at === 0 ? [{ kind: "disk", text: "fails", remedy: "act" }] : [],
+    }));
+    const view = { header: { cluster_id: 7n, member_id: 1n }, leader: 1n, members, risk: "At risk." };
+    return (await statusOf([encode("ClusterStateResponse", view)])).err;
+  };
+
+  assert.equal(await verdictWith("NOSPACE", "NOSPACE"), "Error: 1 problem. The cluster rejects new data.\n");
+  assert.equal(await verdictWith("CORRUPT", "CORRUPT"), "Error: 1 problem. The cluster rejects writes.\n");
+  assert.equal(await verdictWith("NOSPACE", ""), "Error: 1 problem. At risk.\n");
+  assert.equal(await verdictWith("CORRUPT"), "Error: 1 problem. At risk.\n");
+});
+
 interface Report {
   readonly name?: string;
   readonly instanceId?: bigint;

@@ -178,11 +178,12 @@ function summarize(replies: readonly Reply[]): Summary {
   const otherProblems = otherClusters.flatMap(({ members }) => members).flatMap(({ problems }) => problems);
   const problemCount = countProblems(members, failedEndpoints) + otherProblems.length;
   const risk = riskOf(views, others.length);
+  const rejection = others.length === 0 ? rejectionOf(views[0]) : "";
 
   return {
     ok: problemCount === 0 && risk === "",
     mayStopOne: risk === "" && members.length > 1,
-    verdict: verdictOf(problemCount, risk, members.length),
+    verdict: verdictOf(problemCount, risk, members.length, rejection),
     members,
     failedEndpoints,
     otherClusters,
@@ -195,6 +196,28 @@ function riskOf(views: readonly ClusterStateResponse[], otherClusterCount: numbe
 
   const reported = views.find(({ risk }) => risk)?.risk ?? "";
   return otherClusterCount === 0 ? reported : `The endpoints are not one cluster. ${reported}`.trimEnd();
+}
+
+/**
+ * Returns what a cluster with a leader rejects, or "". Each member's status lists the cluster's alarms, and
+ * its own for a full disk or a corrupt database.
+ */
+function rejectionOf(view: ClusterStateResponse | undefined): string {
+  if (!view?.leader) return "";
+
+  // etcd reports only its version to its peers.
+  const voters = view.members.filter(({ member, status }) => !member!.isLearner && status?.header);
+
+  // A member may still accept writes with its own alarm, so only one that names another member is proof.
+  const knowsOfCorruption = ({ member, status }: MemberState) =>
+    status!.errors.some(
+      (text) => text.endsWith("alarm:CORRUPT") && !text.startsWith(`memberID:${member!.ID} `),
+    );
+  if (voters.some(knowsOfCorruption)) return "The cluster rejects writes.";
+
+  const lacksSpace = ({ status }: MemberState) =>
+    status!.errors.some((text) => text.endsWith("alarm:NOSPACE"));
+  return voters.length > 0 && voters.every(lacksSpace) ? "The cluster rejects new data." : "";
 }
 
 /** The first view lists the members. The other views add to what it says of them. */
@@ -270,12 +293,16 @@ function memberNotices({ member, ignored_settings, notices }: MemberState): stri
 }
 
 /** A verdict with a problem or a risk is printed as an error, so it starts with what is wrong. */
-export function verdictOf(problemCount: number, risk: string, memberCount: number): string {
+export function verdictOf(problemCount: number, risk: string, memberCount: number, rejection = ""): string {
   const single = memberCount === 1 ? "This is the only member." : undefined;
   if (problemCount === 0) return risk || `No problems. ${single ?? "Any one member may stop."}`;
 
   const found = problemCount === 1 ? "1 problem." : `${problemCount} problems.`;
-  return `${found} ${risk || (single ?? "The quorum is not at risk.")}`;
+  if (risk === "")
+    return [found, rejection, single ?? "The quorum is not at risk."].filter(Boolean).join(" ");
+
+  // A risk to writes would suggest that they still succeed.
+  return `${found} ${rejection || risk}`;
 }
 
 /** Returns the table of members, followed by paragraphs that are wrapped at `width` columns. */
