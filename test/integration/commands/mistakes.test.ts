@@ -29,6 +29,16 @@ it("names --config-file wherever a file is passed in another way", slow, async (
   }
 });
 
+it("points from the root of a share to the backups below it", slow, async () => {
+  const dir = scratchDir("mistakes");
+  mkdirSync(join(dir, "share", "edge1"), { recursive: true });
+  assert.match(
+    (await etclite(dir, "utl", "backups", "--from=share")).stderr,
+    /pass one to --from, such as edge1/,
+  );
+  assert.equal((await etclite(dir, "utl", "backups", "--from=share/edge1")).stderr, "");
+});
+
 describe("a local cluster's data directory", () => {
   it("is reported without a stack trace if it is in use, or not a directory", slow, async () => {
     const dir = scratchDir("mistakes");

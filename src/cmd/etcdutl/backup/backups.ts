@@ -8,6 +8,7 @@ import { replacedHistories } from "../../../backup/replaced-histories.ts";
 import type { BackupTarget } from "../../../backup/target.ts";
 import { describeWriter, linkToJson } from "../../../backup/timeline-file.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
+import { printable } from "../../../lib/printable.ts";
 import { exists } from "../../../runtime/files/exists.ts";
 import type { CommandCall } from "../../flags/command.ts";
 import { textTable } from "../../flags/text-table.ts";
@@ -51,6 +52,7 @@ export async function backups(call: CommandCall): Promise<number> {
     if (isMissing) throw new Error(`${target.location} does not exist: check --from, or mount its disk`);
 
     output.out(print(catalog, target));
+    output.err(await subdirectoryHint(catalog, target));
     for (const { infoError } of catalog.timelines.values())
       if (infoError) output.err(`Corrupt: ${infoError}\n`);
     const [listError] = listErrorsOf(catalog.timelines.values());
@@ -58,6 +60,16 @@ export async function backups(call: CommandCall): Promise<number> {
       ? failWith(output, ExitCode.error, `the list is incomplete: ${listError}`)
       : ExitCode.success;
   }).catch((error) => failWith(output, ExitCode.error, error));
+}
+
+/** The devices of a fleet back up to one share, each to a directory of its own. */
+async function subdirectoryHint(catalog: Catalog, target: BackupTarget): Promise<string> {
+  if (catalog.timelines.size > 0) return "";
+
+  const [name] = (await target.directories()).filter((each) => each !== "lost+found").sort();
+  if (name === undefined) return "";
+
+  return `If its subdirectories are the targets of several clusters, pass one to --from, such as ${printable(name)}.\n`;
 }
 
 function simpleText(catalog: Catalog, target: BackupTarget): string {
