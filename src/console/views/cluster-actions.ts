@@ -17,20 +17,24 @@ import {
 } from "../maintenance.ts";
 import { writeAndVerify } from "../outcome.ts";
 import { startCommandOf } from "../start-command.ts";
+import { confirmEffect } from "./confirm-effect.ts";
 import { showRecoveryPoints } from "./recovery-points.ts";
 
 const refresh = () => cluster.poll().catch(() => {});
 
 interface Confirmation extends Omit<DialogOptions, "submit"> {
+  /** Replaces `text` if that depends on the members. They are polled before each call. */
+  readonly effect?: () => readonly string[];
   /** Performs the action and returns the text of the notification. */
   readonly run: (values: Readonly<Record<string, string>>, running: Running) => Promise<string>;
 }
 
-function confirm({ run, ...options }: Confirmation): Promise<void> {
-  return showDialog({
-    ...options,
-    submit: async (values, running) => notify(await run(values, running).finally(() => void refresh())),
-  });
+function confirm({ run, effect, ...options }: Confirmation): Promise<void> {
+  const submit: DialogOptions["submit"] = async (values, running) =>
+    notify(await run(values, running).finally(() => void refresh()));
+  if (effect === undefined) return showDialog({ ...options, submit });
+
+  return confirmEffect({ ...options, submit, effect: () => cluster.poll(false).then(effect) });
 }
 
 const changeCluster = (write: () => Promise<unknown>, isApplied: (state: ClusterState) => boolean) =>
@@ -286,7 +290,9 @@ function promote(member: Member): Promise<void> {
   const name = memberName(member);
   return confirm({
     title: `Promote ${name}?`,
-    text: `${name} becomes a voter, provided that it has caught up with the leader. ${quorumAfter(1)}`,
+    effect: () => [
+      `${name} becomes a voter, provided that it has caught up with the leader. ${quorumAfter(1)}`,
+    ],
     button: "Promote",
     run: () =>
       changeCluster(
@@ -296,31 +302,41 @@ function promote(member: Member): Promise<void> {
   });
 }
 
-async function remove(member: Member): Promise<void> {
-  await cluster.poll(false);
+const votersWithout = ({ ID }: Member): MemberState[] => voters().filter(({ member }) => member.ID !== ID);
+
+/** The member may have been promoted since its button was drawn. */
+const isVoter = ({ ID }: Member): boolean => voters().some(({ member }) => member.ID === ID);
+
+const lossByRemoving = (member: Member): string | undefined =>
+  isVoter(member) && !cluster.sharedLog ? quorumLoss(votersWithout(member)) : undefined;
+
+function effectOfRemoving(member: Member): string[] {
   const name = memberName(member);
   const { leader, header } = cluster.state!;
-  const others = voters().filter((voter) => voter.member.ID !== member.ID);
-  const loss = member.isLearner || cluster.sharedLog ? undefined : quorumLoss(others);
+  return [
+    ...(cluster.sharedLog
+      ? [`${name} leaves the cluster and shuts down. It joins again if it is restarted.`]
+      : [
+          `${name} leaves the cluster and shuts down. It cannot rejoin with its current data directory.`,
+          isVoter(member)
+            ? (lossByRemoving(member) ?? quorumAfter(0, votersWithout(member)))
+            : "It is a learner, so the quorum does not change.",
+        ]),
+    ...(member.ID === leader ? ["It is the leader, so writes pause until another member is elected."] : []),
+    ...(member.ID === header?.member_id
+      ? ["It serves this console. Afterwards, open the console of another member."]
+      : []),
+  ];
+}
+
+function remove(member: Member): Promise<void> {
+  const name = memberName(member);
   return confirm({
     title: `Remove ${name}?`,
-    text: [
-      ...(cluster.sharedLog
-        ? [`${name} leaves the cluster and shuts down. It joins again if it is restarted.`]
-        : [
-            `${name} leaves the cluster and shuts down. It cannot rejoin with its current data directory.`,
-            member.isLearner
-              ? "It is a learner, so the quorum does not change."
-              : (loss ?? quorumAfter(0, others)),
-          ]),
-      ...(member.ID === leader ? ["It is the leader, so writes pause until another member is elected."] : []),
-      ...(member.ID === header?.member_id
-        ? ["It serves this console. Afterwards, open the console of another member."]
-        : []),
-    ],
+    effect: () => effectOfRemoving(member),
     button: "Remove",
     danger: true,
-    isReady: () => loss === undefined,
+    isReady: () => lossByRemoving(member) === undefined,
     run: () =>
       changeCluster(
         () => call(memberRemove, { ID: member.ID }),

@@ -2,91 +2,166 @@
 import type { RevisionTime } from "../../codec/gen/plain.ts";
 import { textOf } from "../bytes.ts";
 import { guessFormat, objectTitle } from "../decode-value.ts";
-import { h, replace, tableHead } from "../dom.ts";
+import { action, h, replace, tableHead } from "../dom.ts";
+import { errorText } from "../error-text.ts";
 import { hasManagedFields } from "../format-value.ts";
+import { countText } from "../key-texts.ts";
 import { decompress } from "../kubernetes/compression.ts";
 import { type Author, authorsOf, historyOf, timesOf, type Version } from "../store.ts";
 import { clockTime, timeText } from "../times.ts";
 import { drawDiff } from "./diff.ts";
 import { managedFieldsOption } from "./value-pane.ts";
 
-/** Maximum number of versions listed. */
-const versionsMax = 200;
+/** Versions listed at first, and for each "Show more". */
+const pageVersions = 200;
 const previewCharactersMax = 200;
 
 interface HistoryOptions {
   readonly key: string;
+  /** Returns the key's current version; undefined if it does not exist. */
+  readonly current: () => Version | undefined;
   /** Called when the user opens a version. `time` is its formatted timestamp. */
   readonly onOpen: (version: Version, time: string) => void;
 }
 
-export async function fillHistory(section: HTMLElement, options: HistoryOptions): Promise<void> {
-  const { key, onOpen } = options;
-  const reading = h("p", { class: "dim" }, "Loading…");
-  replace(section, h("h3", {}, "History"), reading);
-  const all = await historyOf(key, (count) => {
-    reading.textContent = `Loading… ${count} versions`;
-  });
-  const versions = all.slice(0, versionsMax);
-  const revisions = versions.map(({ modRevision }) => modRevision);
-  const [times, authors] = await Promise.all([
-    timesOf(revisions).catch(() => new Map<number, RevisionTime>()),
-    authorsOf(revisions).catch(() => new Map<number, Author>()),
-  ]);
-  const comparison = h("div", {});
-  const chosen = new Set<Version>(versions.slice(0, 2));
-  const compare = (onDrawn = () => {}) => replace(comparison, comparisonOf([...chosen], onDrawn));
-  const boxes = new Map<Version, HTMLInputElement>();
-  const choose = (version: Version, box: HTMLInputElement) => {
-    if (!box.checked) chosen.delete(version);
-    else {
-      chosen.add(version);
-      // At most two can be selected, so deselect the one chosen first.
-      const [oldest] = chosen;
-      if (chosen.size > 2 && oldest) {
-        chosen.delete(oldest);
-        boxes.get(oldest)!.checked = false;
-      }
-    }
-    compare(() => comparison.firstElementChild?.firstElementChild?.scrollIntoView({ block: "nearest" }));
-  };
-  const rows = versions.map((version) => {
-    const { modRevision, isDeleted } = version;
-    const box = h("input", {
-      type: "checkbox",
-      checked: chosen.has(version),
-      "aria-label": `Compare revision ${modRevision}`,
-    });
-    boxes.set(version, box);
-    box.addEventListener("change", () => choose(version, box));
-    const author = authors.get(modRevision);
-    const time = author ? clockTime(author.timeMs) : timeText(times.get(modRevision));
-    const open = h(
-      "button",
-      { class: "small", "aria-label": `Open revision ${modRevision}`, onclick: () => onOpen(version, time) },
-      "Open",
-    );
-    return h(
-      "tr",
-      {},
-      h("td", {}, box),
-      h("td", { class: "num" }, time, author && h("small", {}, author.name)),
-      h("td", { class: "num" }, modRevision),
-      h("td", { class: "mono clip" }, isDeleted ? h("em", {}, "deleted") : preview(version.value)),
-      h("td", {}, !isDeleted && open),
-    );
-  });
-  const head = tableHead(["Compare", "Time", "Revision", "Value", ""]);
-  replace(
-    section,
-    h("h3", {}, "History"),
-    all.length > versionsMax && h("p", {}, `The latest ${versionsMax} of ${all.length} versions:`),
-    h("div", { class: "versions scroll" }, h("table", { class: "history" }, head, h("tbody", {}, rows))),
-    comparison,
+/** The list does not follow the key, because its rows would move under the pointer. */
+export class KeyHistory {
+  readonly #section: HTMLElement;
+  readonly #options: HistoryOptions;
+  readonly #stale = h(
+    "div",
+    { class: "row wrap" },
+    h("p", { class: "stale grow" }, "The key has changed since this history was read."),
+    h("button", { class: "small", onclick: action(() => this.read()) }, "Refresh"),
   );
-  const scroll = () => section.scrollIntoView({ block: "nearest" });
-  compare(scroll);
-  scroll();
+  readonly #comparison = h("div", {});
+  /** Latest first. */
+  #versions: readonly Version[] = [];
+  /** The two versions that are compared, each with its checkbox, in the order of their choice. */
+  readonly #chosen = new Map<Version, HTMLInputElement>();
+  /** Identifies the latest call of `read`, which supersedes the earlier ones. */
+  #reads = 0;
+
+  constructor(section: HTMLElement, options: HistoryOptions) {
+    this.#section = section;
+    this.#options = options;
+  }
+
+  /** The key as the first row shows it; undefined if it is deleted there. */
+  get latest(): Version | undefined {
+    const [first] = this.#versions;
+    return first?.isDeleted ? undefined : first;
+  }
+
+  /** Reads and lists the versions. A failure is shown in their place. */
+  async read(): Promise<void> {
+    const read = ++this.#reads;
+    const reading = h("p", { class: "dim" }, "Loading…");
+    replace(this.#section, h("h3", {}, "History"), reading);
+    try {
+      const versions = await historyOf(this.#options.key, (count) => {
+        reading.textContent = `Loading… ${count} versions`;
+      });
+      const rows = await this.#rowsOf(versions.slice(0, pageVersions));
+      if (read === this.#reads) this.#draw(versions, rows);
+    } catch (error) {
+      reading.replaceWith(h("p", { class: "problem", role: "alert" }, errorText(error)));
+    }
+  }
+
+  /** Call when the key has changed. */
+  showStaleness(): void {
+    const [listed, current] = [this.latest, this.#options.current()];
+    const isStale = current
+      ? current.modRevision > (this.#versions[0]?.modRevision ?? 0)
+      : listed !== undefined;
+    if (!isStale) this.#stale.remove();
+    else if (this.#comparison.isConnected && !this.#stale.isConnected)
+      this.#section.firstChild!.after(this.#stale);
+  }
+
+  #draw(versions: readonly Version[], rows: readonly HTMLElement[]): void {
+    this.#versions = versions;
+    const body = h("tbody", {}, rows);
+    const count = h("p", { class: "dim grow" });
+    const showCount = () => {
+      count.textContent = `The latest ${countText(body.rows.length)} of ${countText(versions.length)} versions.`;
+      if (body.rows.length === versions.length) more.remove();
+    };
+    const showMore = action(async () => {
+      body.append(...(await this.#rowsOf(versions.slice(body.rows.length, body.rows.length + pageVersions))));
+      showCount();
+    });
+    const more = h(
+      "div",
+      { class: "row" },
+      count,
+      h("button", { class: "small", onclick: showMore }, "Show more"),
+    );
+
+    const head = tableHead(["Compare", "Time", "Revision", "Value", ""]);
+    const list = h("div", { class: "versions scroll" }, h("table", { class: "history" }, head, body));
+    replace(this.#section, h("h3", {}, "History"), list, more, this.#comparison);
+    showCount();
+    this.showStaleness();
+
+    this.#chosen.clear();
+    for (const [at, row] of rows.slice(0, 2).entries()) {
+      const box = row.querySelector("input")!;
+      box.checked = true;
+      this.#chosen.set(versions[at]!, box);
+    }
+    const scroll = () => this.#section.scrollIntoView({ block: "nearest" });
+    this.#compare(scroll);
+    scroll();
+  }
+
+  async #rowsOf(versions: readonly Version[]): Promise<HTMLElement[]> {
+    const revisions = versions.map(({ modRevision }) => modRevision);
+    const [times, authors] = await Promise.all([
+      timesOf(revisions).catch(() => new Map<number, RevisionTime>()),
+      authorsOf(revisions).catch(() => new Map<number, Author>()),
+    ]);
+
+    return versions.map((version) => {
+      const { modRevision, isDeleted } = version;
+      const box = h("input", { type: "checkbox", "aria-label": `Compare revision ${modRevision}` });
+      box.addEventListener("change", () => this.#choose(version, box));
+      const author = authors.get(modRevision);
+      const time = author ? clockTime(author.timeMs) : timeText(times.get(modRevision));
+      const onclick = () => this.#options.onOpen(version, time);
+      const open = h(
+        "button",
+        { class: "small", "aria-label": `Open revision ${modRevision}`, onclick },
+        "Open",
+      );
+      return h(
+        "tr",
+        {},
+        h("td", {}, box),
+        h("td", { class: "num" }, time, author && h("small", {}, author.name)),
+        h("td", { class: "num" }, modRevision),
+        h("td", { class: "mono clip" }, isDeleted ? h("em", {}, "deleted") : preview(version.value)),
+        h("td", {}, !isDeleted && open),
+      );
+    });
+  }
+
+  #choose(version: Version, box: HTMLInputElement): void {
+    if (box.checked) this.#chosen.set(version, box);
+    else this.#chosen.delete(version);
+
+    // At most two can be selected, so deselect the one chosen first.
+    for (const [earlier, earlierBox] of [...this.#chosen].slice(0, -2)) {
+      this.#chosen.delete(earlier);
+      earlierBox.checked = false;
+    }
+    this.#compare(() => this.#comparison.querySelector("h3")?.scrollIntoView({ block: "nearest" }));
+  }
+
+  #compare(onDrawn: () => void): void {
+    replace(this.#comparison, comparisonOf([...this.#chosen.keys()], onDrawn));
+  }
 }
 
 export function preview(value: string): string {

@@ -14,6 +14,7 @@ import { decompress } from "../kubernetes/compression.ts";
 import { readLease } from "../leases.ts";
 import { whileVisible } from "../live.ts";
 import { followKey, getKey, mayListLeases, mayWrite, type Permission, type Version } from "../store.ts";
+import type { KeyHistory } from "./history.ts";
 import { keyFacts } from "./key-facts.ts";
 import { type LeaseFor, saveValue } from "./save-value.ts";
 import { ValuePane } from "./value-pane.ts";
@@ -53,7 +54,8 @@ export class KeyPane {
   readonly #facts = h("div", {}, h("p", { class: "dim" }, "Loading…"));
   readonly #actions = h("div", {});
   readonly #value: ValuePane;
-  readonly #history = h("section", { "aria-label": "History" });
+  readonly #historySection = h("section", { "aria-label": "History" });
+  #history: KeyHistory | undefined;
 
   constructor(
     pane: HTMLElement,
@@ -68,7 +70,7 @@ export class KeyPane {
     this.#canWrite = mayWrite(permissions, key);
     this.#canListLeases = mayListLeases(permissions);
     this.#value = new ValuePane(key);
-    replace(pane, heading(key, revision), this.#stale, this.#facts, this.#actions, this.#history);
+    replace(pane, heading(key, revision), this.#stale, this.#facts, this.#actions, this.#historySection);
     const onError = (error: unknown) =>
       this.#isLoaded
         ? replace(this.#stale, `This key may be out of date: ${errorText(error)}`)
@@ -121,10 +123,7 @@ export class KeyPane {
     this.#version = version;
     this.#isLoaded = true;
     if (!this.#showsOld) this.#showLatest(keepsButtons);
-    if (this.#history.querySelector(".stale") === null)
-      this.#history.firstChild?.after(
-        h("p", { class: "stale" }, "The key has changed since this history was read."),
-      );
+    this.#history?.showStaleness();
   }
 
   #returnToPresent(): void {
@@ -146,11 +145,6 @@ export class KeyPane {
 
   #buttons(): HTMLElement {
     const version = this.#version;
-    const onOpen = (old: Version, time: string) => this.#open(old, time);
-    const showHistory = async () => {
-      const { fillHistory } = await import("./history.ts");
-      await fillHistory(this.#history, { key: this.#key, onOpen });
-    };
     const write = this.#canWrite && writeButtonOf(version);
     return h(
       "div",
@@ -159,15 +153,26 @@ export class KeyPane {
       this.#canWrite &&
         version &&
         h("button", { class: "danger", onclick: action(() => this.#remove()) }, "Delete"),
-      h("button", { onclick: action(showHistory) }, "History"),
+      h("button", { onclick: action(() => this.#showHistory()) }, "History"),
       h("a", { class: "button", href: `#/watch/${toUrl(this.#key)}` }, "Watch"),
     );
   }
 
+  async #showHistory(): Promise<void> {
+    const { KeyHistory } = await import("./history.ts");
+    this.#history ??= new KeyHistory(this.#historySection, {
+      key: this.#key,
+      current: () => this.#version,
+      onOpen: (old, time) => this.#open(old, time),
+    });
+    await this.#history.read();
+  }
+
   #open(old: Version, time: string): void {
-    const base = this.#version;
     const restore = action(async () => {
-      await this.#save(old.value, base, (stored) => leaseToRestore(old, stored));
+      // The pane follows the key without showing it, and a link to the past shows no later version at all.
+      const latestSeen = this.#history ? this.#history.latest : old;
+      await this.#save(old.value, latestSeen, (stored) => leaseToRestore(old, stored));
       this.#returnToPresent();
     });
     this.#showOld(
@@ -191,7 +196,7 @@ export class KeyPane {
   async #remove(): Promise<void> {
     const version = this.#version!;
     const { deleteKey } = await import("./delete-dialog.ts");
-    return deleteKey(version, () => void this.#read().catch(() => {}));
+    return deleteKey(version, () => this.#showOwnChange());
   }
 
   async #edit(): Promise<void> {
@@ -221,7 +226,15 @@ export class KeyPane {
 
   async #save(value: string, base: Version | undefined, leaseFor?: LeaseFor): Promise<void> {
     await saveValue(this.#key, value, base, leaseFor);
+    this.#showOwnChange();
+  }
+
+  #showOwnChange(): void {
+    // An undo can outlive the pane.
+    if (this.#closed.signal.aborted) return;
+
     this.#read().catch(() => {});
+    void this.#history?.read();
   }
 }
 

@@ -2,9 +2,17 @@
 
 import * as auth from "../../client/methods/auth.ts";
 import type { Method } from "../../client/methods/method.ts";
+import type { Permission } from "../../codec/gen/plain.ts";
 import { Permission_Type } from "../../codec/gen/services.ts";
 import type { PlainInit } from "../../codec/services.ts";
-import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import {
+  effectOfDeletingRole,
+  effectOfDeletingUser,
+  effectOfEnablingAuth,
+  effectOfRevokingPermission,
+  effectOfRevokingRole,
+  nameText,
+} from "../account-effects.ts";
 import {
   type Accounts,
   changeAccounts,
@@ -17,17 +25,12 @@ import {
   type User,
 } from "../accounts.ts";
 import { call } from "../api.ts";
-import { fromText, parseKey, prefixEnd, rangeStart } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
-import { action, type Field, h, notify, replace, showDialog } from "../dom.ts";
+import { action, type Field, h, notify, replace, showDialog, userConfirms } from "../dom.ts";
 import { errorText } from "../error-text.ts";
-import { keyText } from "../key-texts.ts";
+import { isSameRange, parseRange, permissionText, permissionTypes, rangeText } from "../permission-text.ts";
 import type { ViewFactory } from "../view.ts";
-
-/** In the order of their numbers. */
-const permissionTypes = Object.keys(Permission_Type);
-
-const nameText = (name: string): string => keyText(fromText(name));
+import { confirmEffect } from "./confirm-effect.ts";
 
 export const usersView: ViewFactory = () => {
   const body = h("div", {}, h("p", { class: "dim" }, "Loading…"));
@@ -71,11 +74,10 @@ function passwordIn({ password = "", again = password }: Readonly<Record<string,
 /** The shell notices the change of the user at the poll, and recreates the view. */
 const showNewUser = () => cluster.poll(true).catch(() => {});
 
-function turnOn(hasRoot: boolean): Promise<void> {
-  const effect = hasRoot ? "This sets the password of the user root" : "This adds the user root";
-  return showDialog({
+function turnOn(): Promise<void> {
+  return confirmEffect({
     title: "Turn authentication on?",
-    text: ["All clients will have to authenticate.", `${effect}, grants it the role root, and logs you in.`],
+    effect: effectOfEnablingAuth,
     fields: passwordFields(root, "Password of root"),
     button: "Turn on",
     submit: async (values) => {
@@ -99,8 +101,8 @@ function turnOff(change: Change): Promise<void> {
   });
 }
 
-function switchCard({ isEnabled, users }: Accounts, change: Change): HTMLElement {
-  const turn = action(() => (isEnabled ? turnOff(change) : turnOn(users.some(({ name }) => name === root))));
+function switchCard({ isEnabled }: Accounts, change: Change): HTMLElement {
+  const turn = action(() => (isEnabled ? turnOff(change) : turnOn()));
   return h(
     "div",
     { class: "card row" },
@@ -168,8 +170,9 @@ function userRow({ name, roles: own }: User, { isEnabled, roles }: Accounts, cha
     }),
   );
   const remove = action(() =>
-    showDialog({
+    confirmEffect({
       title: `Delete the user ${nameText(name)}?`,
+      effect: () => effectOfDeletingUser(name),
       button: "Delete",
       danger: true,
       submit: () => change(auth.userDelete, { name }, "Deleted."),
@@ -178,9 +181,11 @@ function userRow({ name, roles: own }: User, { isEnabled, roles }: Accounts, cha
   const tags = own.map((role) =>
     isRequired && role === root
       ? h("span", { class: "tag" }, role)
-      : removableTag(nameText(role), `Revoke the role ${role} from ${name}`, () =>
-          change(auth.userRevokeRole, { name, role }, "Revoked."),
-        ),
+      : removableTag(nameText(role), {
+          label: `Revoke the role ${nameText(role)} from ${nameText(name)}`,
+          effect: () => effectOfRevokingRole(name, role),
+          submit: () => change(auth.userRevokeRole, { name, role }, "Revoked."),
+        }),
   );
   return h(
     "li",
@@ -193,7 +198,14 @@ function userRow({ name, roles: own }: User, { isEnabled, roles }: Accounts, cha
   );
 }
 
-function removableTag(text: string, label: string, remove: () => Promise<void>): HTMLElement {
+interface Revocation {
+  readonly label: string;
+  readonly effect: () => Promise<string[]>;
+  readonly submit: () => Promise<void>;
+}
+
+function removableTag(text: string, { label, effect, submit }: Revocation): HTMLElement {
+  const remove = () => confirmEffect({ title: `${label}?`, effect, button: "Revoke", danger: true, submit });
   return h(
     "span",
     { class: "tag" },
@@ -235,34 +247,35 @@ function roleRow({ name, permissions }: Role, isAuthEnabled: boolean, change: Ch
         { name: "isPrefix", label: "treat as a prefix", type: "checkbox", value: "true" },
       ],
       button: "Grant",
-      submit: ({ permType = "READ", key = "", isPrefix }) => {
-        const bytes = parseKey(key);
-        const range =
-          isPrefix === "true"
-            ? { key: rangeStart(bytes), range_end: fromBinaryKey(prefixEnd(bytes)) }
-            : { key: fromBinaryKey(bytes) };
-        return change(
+      submit: async ({ permType = "READ", key = "", isPrefix }) => {
+        const range = parseRange(key, isPrefix === "true");
+        const wanted = { ...range, permType: permissionTypes.indexOf(permType) as Permission_Type };
+        const perm = await permissionToStore(name, wanted);
+        await change(
           auth.roleGrantPermission,
-          { name, perm: { permType: permissionTypes.indexOf(permType), ...range } },
-          "Granted.",
+          { name, perm },
+          `Granted. The role has ${permissionText(perm)}.`,
         );
       },
     }),
   );
   const remove = action(() =>
-    showDialog({
+    confirmEffect({
       title: `Delete the role ${nameText(name)}?`,
+      effect: () => effectOfDeletingRole(name),
       button: "Delete",
       danger: true,
       submit: () => change(auth.roleDelete, { role: name }, "Deleted."),
     }),
   );
   const tags = permissions.map((permission) => {
-    const { key, range_end, permType } = permission;
-    const text = `${permissionTypes[permType]!.toLowerCase()} ${rangeText(toBinaryKey(key), toBinaryKey(range_end))}`;
-    return removableTag(text, `Revoke ${text}`, () =>
-      change(auth.roleRevokePermission, { role: name, key, range_end }, "Revoked."),
-    );
+    const { key, range_end } = permission;
+    const text = permissionText(permission);
+    return removableTag(text, {
+      label: `Revoke ${text}`,
+      effect: () => effectOfRevokingPermission(name, permission),
+      submit: () => change(auth.roleRevokePermission, { role: name, key, range_end }, "Revoked."),
+    });
   });
   const isRoot = name === root;
   return h(
@@ -275,8 +288,25 @@ function roleRow({ name, permissions }: Role, isAuthEnabled: boolean, change: Ch
   );
 }
 
-function rangeText(key: string, end: string): string {
-  if (end === "") return keyText(key);
-  if (end === "\0") return key === "\0" ? "all keys" : `${keyText(key)} and later keys`;
-  return end === prefixEnd(key) ? `${keyText(key)}*` : `${keyText(key)} to ${keyText(end)}`;
+/**
+ * A grant replaces the role's permission on the same range, so read and write are combined.
+ * @throws Error if `wanted` is less than the role has, and the user declines to reduce that.
+ */
+async function permissionToStore(role: string, wanted: Permission): Promise<Permission> {
+  const { perm } = await call(auth.roleGet, { role });
+  const others = perm.filter((held) => isSameRange(held, wanted) && held.permType !== wanted.permType);
+  if (others.length === 0) return wanted;
+
+  const both = { ...wanted, permType: Permission_Type.READWRITE };
+  const isReduction = others.some(({ permType }) => permType === both.permType);
+  if (!isReduction) return both;
+
+  const isConfirmed = await userConfirms({
+    title: `Reduce the permission on ${rangeText(wanted)}?`,
+    text: `The role ${nameText(role)} has ${permissionText(both)}, and would keep only ${permissionText(wanted)}.`,
+    button: "Reduce",
+    cancel: "Go back",
+  });
+  if (!isConfirmed) throw new Error(`not changed: the role keeps ${permissionText(both)}`);
+  return wanted;
 }

@@ -1,0 +1,34 @@
+/** The question before a change that the server cannot make conditional, such as one of users or members. */
+import { type DialogOptions, h, replace, showDialog } from "../dom.ts";
+
+export interface EffectQuestion extends Omit<DialogOptions, "text" | "body"> {
+  /** Reads the current state, and returns paragraphs about what the change would do to it. */
+  readonly effect: () => Promise<readonly string[]>;
+}
+
+/** Shows the effect, and reads it again before `submit`. Another effect needs another confirmation. */
+export async function confirmEffect({ effect, submit, ...options }: EffectQuestion): Promise<void> {
+  const body = h("div", {});
+  let shown: readonly string[] = [];
+  const show = (paragraphs: readonly string[]) => {
+    shown = paragraphs;
+    replace(
+      body,
+      paragraphs.map((text) => h("p", {}, text)),
+    );
+  };
+  show(await effect());
+
+  return showDialog({
+    ...options,
+    body,
+    async submit(values, running) {
+      const now = await effect();
+      running.signal.throwIfAborted();
+      if (now.join("\n") === shown.join("\n")) return submit(values, running);
+
+      show(now);
+      throw new Error("The effect has changed since the question. Read it again before you confirm.");
+    },
+  });
+}
