@@ -21,7 +21,14 @@ let app: TestApp;
 /** When set, the server accepts calls but never responds. */
 let hangs = false;
 /** Stubs for the browser globals. */
-const page = { document: { hidden: false, addEventListener() {} }, sessionStorage: { getItem: () => null } };
+const stored = new Map();
+const page = {
+  document: { hidden: false, addEventListener() {} },
+  sessionStorage: {
+    getItem: (name) => stored.get(name) ?? null,
+    setItem: (name, text) => stored.set(name, text),
+  },
+};
 const { fetch: originalFetch, WebSocket: originalSocket } = globalThis;
 
 before(async () => {
@@ -243,14 +250,15 @@ describe("the deletions of past keys", () => {
   });
 
   it("of a prefix give each key the value that it had before its own latest one", async () => {
-    assert.deepEqual((await deletedKeysIn("/queue/")).deletions, []);
+    const queue = [{ key: "/queue/", rangeEnd: "/queue0" }];
+    assert.deepEqual((await deletedKeysIn(queue)).deletions, []);
 
     for (const key of ["/queue/a", "/queue/b", "/queue/c"]) await putIfUnchanged(key, "old", 0);
     const first = await remove("/queue/");
     await putIfUnchanged("/queue/b", "new", 0);
     const second = await remove("/queue/");
 
-    const { keys, deletions } = await deletedKeysIn("/queue/");
+    const { keys, deletions } = await deletedKeysIn(queue);
     assert.deepEqual(
       keys.map(({ value }) => value),
       ["old", "new", "old"],
@@ -264,7 +272,7 @@ describe("the deletions of past keys", () => {
     );
 
     await compact(second);
-    assert.deepEqual((await deletedKeysIn("/queue/")).keys, [{ key: "/queue/b", value: "new" }]);
+    assert.deepEqual((await deletedKeysIn(queue)).keys, [{ key: "/queue/b", value: "new" }]);
   });
 
   it("are not made if a key was written after the question, unless the user wants that", async () => {

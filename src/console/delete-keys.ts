@@ -2,7 +2,7 @@
 import { txn } from "../client/methods/kv.ts";
 import { Compare_CompareResult, Compare_CompareTarget } from "../codec/gen/services.ts";
 import { call } from "./api.ts";
-import { deletionsAfter, type PastKeys } from "./deletions.ts";
+import { deletionsAfter, type PastKeys, rememberDeletion } from "./deletions.ts";
 import { writeAndVerify } from "./outcome.ts";
 import { countKeys, perTxn, rangeOf, type Selected } from "./selection.ts";
 
@@ -88,7 +88,10 @@ export class KeyDeleter {
   #finishBatch(revision: number, count: number): void {
     const selected = this.#batches.shift()!;
     this.#sentAfter = undefined;
-    if (count > 0) this.deletions.push({ selected, revision, count });
+    if (count === 0) return;
+
+    this.deletions.push({ selected, revision, count });
+    rememberDeletion(this.deletions.map((deletion) => deletion.revision));
   }
 
   /** Finishes the unanswered batch if the history shows that it was applied. Returns whether it does. */

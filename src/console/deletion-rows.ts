@@ -7,8 +7,8 @@ const rowsMax = 200;
 const changeMs = 1_500;
 
 /**
- * Gives each deletion a row if they are few. Otherwise, the first and the last have their own, and the other
- * rows end where neighbours differ most: at a pause, or where their size or directory changes.
+ * Gives each deletion a row if they are few. Otherwise, the first, the last and the user's own have theirs,
+ * and the other rows end where neighbours differ most: at a pause, or where their size or directory changes.
  */
 export function rowsOf(deletions: readonly TimedDeletion[]): TimedDeletion[][] {
   const differenceBefore = (at: number): number => {
@@ -16,6 +16,8 @@ export function rowsOf(deletions: readonly TimedDeletion[]): TimedDeletion[][] {
     if (isOwnRow) return Number.MAX_SAFE_INTEGER;
 
     const [before, after] = [deletions[at - 1]!, deletions[at]!];
+    if (before.isOwn || after.isOwn) return Number.MAX_SAFE_INTEGER - 1;
+
     const pauseMs = Math.abs(Number((after.time?.time_ms ?? 0n) - (before.time?.time_ms ?? 0n)));
     const hasOtherDirectory = dirOf(before.keys[0]!) !== dirOf(after.keys[0]!);
     const changes = Math.abs(after.keys.length - before.keys.length) + Number(hasOtherDirectory);

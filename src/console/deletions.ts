@@ -3,9 +3,11 @@
 import { hasReason } from "../codec/errors/etcd-error.ts";
 import type { RevisionTime } from "../codec/gen/plain.ts";
 import { WatchCreateRequest_FilterType } from "../codec/gen/services.ts";
+import { fromBinaryKey } from "../lib/binary-key.ts";
 import type { KeyAndValue } from "../provision/file/key-list.ts";
 import { countKeys, rangeOf, type Selected, spanOf } from "./selection.ts";
-import { type PastEvent, pastEvents, retainedEvents, timesOf } from "./store.ts";
+import { type KeyRange, type PastEvent, pastEvents, retainedEvents, timesOf } from "./store.ts";
+import { currentVisit, updateVisit } from "./visit.ts";
 
 /** Keys as they were at a past revision. */
 export interface PastKeys {
@@ -13,17 +15,49 @@ export interface PastKeys {
   readonly revision: number;
 }
 
-/** The keys whose latest deletion has this revision. */
+/** The keys whose latest deletion has this revision, or belongs to the user's action that starts with it. */
 export interface TimedDeletion {
   readonly revision: number;
   readonly keys: readonly string[];
   /** Undefined if the member has no record. */
   readonly time: RevisionTime | undefined;
+  /** Whether the user has made it in this tab. */
+  readonly isOwn?: boolean;
+  /** The latest revision at which one of the keys was created; 0 if that is unknown. */
+  readonly lastCreated?: number;
 }
 
 const onlyDeletions = { filters: [WatchCreateRequest_FilterType.NOPUT], fragment: true };
 /** The limit of Explore.TimesOf. */
 const revisionsPerCall = 1_000;
+const rememberedMax = 100;
+
+/** Records that `revisions` are one action, which the history cannot show. Call it again when they grow. */
+export function rememberDeletion(revisions: readonly number[]): void {
+  const others = currentVisit().deletions.filter(([first]) => first !== revisions[0]);
+  updateVisit({ deletions: [...others, revisions].slice(-rememberedMax) });
+}
+
+/**
+ * Returns the deletion that an undo selects at first, or undefined if that would be a guess. It is the user's
+ * own latest action, or else one that cannot be a part of a larger action.
+ * @param absent The keys that an undo could restore.
+ * @param isEmpty Whether the prefix has no keys.
+ */
+export function deletionToUndo(
+  deletions: readonly TimedDeletion[],
+  absent: ReadonlySet<string>,
+  isEmpty: boolean,
+): TimedDeletion | undefined {
+  const own = deletions.findLast(({ isOwn }) => isOwn);
+  if (own?.keys.some((key) => absent.has(key))) return own;
+
+  const [latest, previous] = [deletions.at(-1), deletions.at(-2)];
+  if (previous === undefined) return latest;
+
+  const wasRefilledBetween = (latest?.lastCreated ?? 0) > previous.revision;
+  return isEmpty && wasRefilledBetween ? latest : undefined;
+}
 
 /**
  * Yields the deletions of the selected keys after `revision`. It may also yield those of keys between them.
@@ -73,10 +107,18 @@ export interface DeletedKeys {
   readonly compacted: readonly string[];
 }
 
-/** Reads all keys of `prefix` that have a deletion in the history. `onRead` receives their number so far. */
-export async function deletedKeysIn(prefix: string, onRead = (_count: number) => {}): Promise<DeletedKeys> {
-  const watch = { ...rangeOf({ key: prefix, isDirectory: true }), ...onlyDeletions, prev_kv: true };
-  const events = [...(await latestByKey(retainedEvents(watch), onRead)).values()];
+/** Reads all keys in `ranges` that have a deletion in the history. `onRead` receives their number so far. */
+export async function deletedKeysIn(
+  ranges: readonly KeyRange[],
+  onRead = (_count: number) => {},
+): Promise<DeletedKeys> {
+  async function* batches() {
+    for (const { key, rangeEnd } of ranges) {
+      const range = { key: fromBinaryKey(key), range_end: fromBinaryKey(rangeEnd) };
+      yield* retainedEvents({ ...range, ...onlyDeletions, prev_kv: true });
+    }
+  }
+  const events = [...(await latestByKey(batches(), onRead)).values()];
 
   return {
     keys: events.flatMap((event) => deletedVersionOf(event) ?? []),
@@ -117,13 +159,23 @@ async function latestByKey(
 }
 
 async function byRevision(events: readonly PastEvent[]): Promise<TimedDeletion[]> {
-  const groups = [...Map.groupBy(events, ({ modRevision }) => modRevision)].sort(([a], [b]) => a - b);
+  const actions = currentVisit().deletions;
+  const ownStarts = new Map(actions.flatMap((action) => action.map((revision) => [revision, action[0]!])));
+  const startOf = ({ modRevision }: PastEvent) => ownStarts.get(modRevision) ?? modRevision;
+  const groups = [...Map.groupBy(events, startOf)].sort(([a], [b]) => a - b);
+
   const deletions: TimedDeletion[] = [];
   for (let at = 0; at < groups.length; at += revisionsPerCall) {
     const some = groups.slice(at, at + revisionsPerCall);
     const times = await timesOf(some.map(([revision]) => revision));
     for (const [revision, deleted] of some) {
-      deletions.push({ revision, keys: deleted.map(({ key }) => key), time: times.get(revision) });
+      deletions.push({
+        revision,
+        keys: deleted.map(({ key }) => key),
+        time: times.get(revision),
+        isOwn: ownStarts.has(revision),
+        lastCreated: deleted.reduce((last, { previous }) => Math.max(last, previous?.createRevision ?? 0), 0),
+      });
     }
   }
   return deletions;

@@ -108,6 +108,8 @@ export function notify(text: string, kind: "good" | "bad" = "good"): void {
 }
 
 interface Offer {
+  /** The keys that the button acts on. */
+  readonly subject: string;
   readonly button: string;
   /** Resolves to whether the notification has served its purpose. */
   readonly run: () => Promise<boolean>;
@@ -124,7 +126,7 @@ export function notifyUntilClosed(text: string, offer?: Offer): void {
   const notice = h(
     "div",
     { class: "notice lasting row" },
-    h("span", { class: "grow" }, text),
+    h("span", { class: "grow" }, text, " ", offer && h("small", { class: "mono" }, offer.subject)),
     offer && h("button", { class: "small primary", onclick: accept }, offer.button),
     h("button", { class: "small", onclick: () => notice.remove() }, "Close"),
   );

@@ -19,6 +19,7 @@ import { mayListLeases, ownPermissions, type Permission } from "./store.ts";
 import { nextTheme, showTheme, theme } from "./theme.ts";
 import type { View, ViewFactory } from "./view.ts";
 import { keysView } from "./views/keys-view.ts";
+import { startVisit } from "./visit.ts";
 
 interface Tab {
   readonly title: string;
@@ -193,6 +194,7 @@ function lock(): void {
 /** Discards what a user has left behind, including the key in the URL. */
 function endVisit(): void {
   closeDialogs();
+  startVisit();
   visit = {};
   shownUser = "";
   history.replaceState(null, "", /^#\/\w*/.exec(location.hash)?.[0] ?? "#/");

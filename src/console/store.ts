@@ -300,12 +300,16 @@ async function readPermissions(user: string): Promise<Permission[] | undefined> 
   );
 }
 
-/** Whether `key` is in a writable range. */
-export function mayWrite(permissions: readonly Permission[] | undefined, key: string): boolean {
+/** Whether `key` is in a range that the user may read, or write. */
+export function mayAccess(
+  permissions: readonly Permission[] | undefined,
+  key: string,
+  access: "mayRead" | "mayWrite",
+): boolean {
   if (permissions === undefined) return true;
   return permissions.some(
     (p) =>
-      p.mayWrite &&
+      p[access] &&
       (p.rangeEnd === "" ? key === p.key : key >= p.key && (p.rangeEnd === "\0" || key < p.rangeEnd)),
   );
 }

@@ -7,12 +7,13 @@ import { parseJson } from "../../provision/file/content.ts";
 import { fileLines, type KeyAndValue } from "../../provision/file/key-list.ts";
 import { parseKey } from "../bytes.ts";
 import type { Deletion } from "../delete-keys.ts";
-import { deletedKeysIn, withLastValues } from "../deletions.ts";
-import { notify, notifyUntilClosed, type Running, showDialog, withProgress } from "../dom.ts";
+import { deletedKeysIn, deletionToUndo, withLastValues } from "../deletions.ts";
+import { notify, type Running, showDialog, withProgress } from "../dom.ts";
 import { chooseFile, download } from "../files.ts";
 import { keysText, keyText } from "../key-texts.ts";
 import { explainCompacted } from "../past.ts";
 import { countKeys, readKeys, type Selected } from "../selection.ts";
+import { covers, type KeyRange } from "../store.ts";
 import { confirmAndWrite, type Preview, preview } from "./write-preview.ts";
 
 /** Reads the selected keys at `revision` (0 for the current one), and appends them to `keys`. */
@@ -73,26 +74,29 @@ export function undoDeletions(deletions: readonly Deletion[], onChange: () => vo
   }, onChange);
 }
 
-/** Previews the restore of a prefix that has no keys. It lists the deletions, and selects the latest. */
-export function undoPrefixDeletion(prefix: string, onChange: () => void): Promise<boolean> {
+/** Lists the deletions in `ranges`, the readable parts of `prefix`, and previews the restore of a choice. */
+export function undoPrefixDeletion(
+  prefix: string,
+  ranges: readonly KeyRange[],
+  onChange: () => void,
+): Promise<boolean> {
   return previewAndWrite(async (running) => {
     running.report("Reading the deletions…");
-    const deleted = await deletedKeysIn(prefix, (count) => running.report(`Read ${keysText(count)}…`));
+    const deleted = await deletedKeysIn(ranges, (count) => running.report(`Read ${keysText(count)}…`));
     const latest = deleted.deletions.at(-1)?.revision;
     if (latest === undefined) {
       throw new Error("The history has no deletion in this prefix. Import an export, or restore a backup.");
     }
 
     // The history of a queue can have far more keys than the mistake.
-    const { count } = await countKeys([{ key: prefix, isDirectory: true }]);
-    const areAbsent = count === 0;
+    const whole = [{ key: prefix, isDirectory: true }];
+    const areAbsent = covers(ranges, prefix) && (await countKeys(whole)).count === 0;
 
-    const initial = { first: latest, last: latest };
-    const source = `${keyText(prefix)} before the deletion`;
-    return preview(
-      { verb: "Restore", source, revision: latest - 1, initial, areAbsent, ...deleted },
-      running,
-    );
+    const source = `${keyText(prefix) || "All keys"} before the deletion`;
+    const previewed = await preview({ verb: "Restore", source, areAbsent, ...deleted }, running);
+    const absent = new Set(previewed.plan.absent.map(({ key }) => key));
+    const chosen = deletionToUndo(deleted.deletions, absent, areAbsent)?.revision ?? 0;
+    return { ...previewed, revision: (chosen || latest) - 1, initial: { first: chosen, last: chosen } };
   }, onChange);
 }
 
@@ -155,17 +159,15 @@ export async function importKeys(onChange: () => void): Promise<void> {
   checkFileSize(file.name, file.size, fileBytesMax.keys);
   const text = decodeText(new Uint8Array(await file.arrayBuffer()), file.name);
   const { keys, roles, users, absent, warnings } = parseJson({ name: file.name, text }, text);
-  for (const warning of warnings) notifyUntilClosed(warning);
 
   const skipped = Object.entries({
     roles: roles.size + (absent?.roles.size ?? 0),
     users: users.size + (absent?.users.size ?? 0),
   }).flatMap(([section, count]) => (count > 0 ? section : []));
-  if (skipped.length > 0) {
-    notifyUntilClosed(
-      `The console skips the ${skipped.join(" and ")} of ${file.name}. Use etclite ctl import.`,
-    );
-  }
+  const notes = [...warnings];
+  if (skipped.length > 0)
+    notes.push(`The console skips the ${skipped.join(" and ")} of ${file.name}. Use etclite ctl import.`);
 
-  await previewAndWrite((running) => preview({ verb: "Import", source: file.name, keys }, running), onChange);
+  const request = { verb: "Import", source: file.name, keys, notes } as const;
+  await previewAndWrite((running) => preview(request, running), onChange);
 }

@@ -36,7 +36,12 @@ function askAndDelete(
   const report = () => {
     const { deletions, deletedCount } = deleter;
     const undo = { button: "Undo", run: () => undoDeletions(deletions, onChange) };
-    if (deletedCount > 0) notifyUntilClosed(`Deleted ${keysText(deletedCount)}.`, undo);
+    const names = namesText(
+      deletions.flatMap((deletion) => deletion.selected.map(({ key }) => key)),
+      2,
+    );
+    if (deletedCount > 0)
+      notifyUntilClosed(`Deleted ${keysText(deletedCount)}.`, { ...undo, subject: names });
     else notifyUntilClosed("There was nothing left to delete.");
     onChange();
   };

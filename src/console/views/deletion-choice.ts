@@ -22,8 +22,8 @@ export class DeletionChoice {
   readonly element: HTMLElement;
   readonly #deletions: readonly TimedDeletion[];
   readonly #onChange: () => void;
-  readonly #first = h("input", { type: "number", required: true, min: 0 });
-  readonly #last = h("input", { type: "number", required: true, min: 0 });
+  readonly #first = h("input", { type: "number", min: 0 });
+  readonly #last = h("input", { type: "number", min: 0 });
   readonly #boxes = new Map<HTMLInputElement, Revisions>();
   #chosen: Revisions;
 
@@ -49,6 +49,10 @@ export class DeletionChoice {
     return { earlier: earlier.flatMap(({ keys }) => keys), later: later.flatMap(({ keys }) => keys) };
   }
 
+  get isEmpty(): boolean {
+    return this.#chosenDeletions.length === 0;
+  }
+
   get #chosenDeletions(): TimedDeletion[] {
     const { first, last } = this.#chosen;
     return this.#deletions.filter(({ revision }) => first <= revision && revision <= last);
@@ -72,9 +76,10 @@ export class DeletionChoice {
       { class: "choices scroll" },
       rowsOf(deletions).map((row) => this.#row(row)),
     );
-    requestAnimationFrame(() =>
-      list.querySelector("label:has(:checked)")?.scrollIntoView({ block: "nearest" }),
-    );
+    requestAnimationFrame(() => {
+      const row = list.querySelector("label:has(:checked)") ?? list.lastElementChild;
+      row?.scrollIntoView({ block: "nearest" });
+    });
 
     return h(
       "div",
@@ -118,7 +123,7 @@ export class DeletionChoice {
 
   /** Extends the choice to a row, and so over all rows in between. */
   #with(row: Revisions): Revisions {
-    if (this.#chosenDeletions.length === 0) return row;
+    if (this.isEmpty) return row;
     return { first: Math.min(this.#chosen.first, row.first), last: Math.max(this.#chosen.last, row.last) };
   }
 
@@ -136,8 +141,8 @@ export class DeletionChoice {
   }
 
   #showNumbers(): void {
-    this.#first.value = String(this.#chosen.first);
-    this.#last.value = String(this.#chosen.last);
+    this.#first.value = String(this.#chosen.first || "");
+    this.#last.value = String(this.#chosen.last || "");
   }
 
   #showBoxes(): void {
@@ -155,5 +160,6 @@ function whenText(row: readonly TimedDeletion[]): string {
   const revisions =
     first === last ? `revision ${first.revision}` : `revisions ${first.revision} to ${last.revision}`;
   const times = new Set([timeText(first.time), timeText(last.time)].filter(Boolean));
-  return times.size === 0 ? revisions : `${revisions}, ${[...times].join(" to ")}`;
+  const author = row.every(({ isOwn }) => isOwn) && "by you";
+  return [revisions, [...times].join(" to "), author].filter(Boolean).join(", ");
 }

@@ -13,7 +13,7 @@ import { keysLink } from "../keys-link.ts";
 import { decompress } from "../kubernetes/compression.ts";
 import { readLease } from "../leases.ts";
 import { whileVisible } from "../live.ts";
-import { followKey, getKey, mayListLeases, mayWrite, type Permission, type Version } from "../store.ts";
+import { followKey, getKey, mayAccess, mayListLeases, type Permission, type Version } from "../store.ts";
 import type { KeyHistory } from "./history.ts";
 import { keyFacts } from "./key-facts.ts";
 import { type LeaseFor, saveValue } from "./save-value.ts";
@@ -67,7 +67,7 @@ export class KeyPane {
     this.#key = key;
     this.#revision = revision;
     this.#showsOld = revision > 0;
-    this.#canWrite = mayWrite(permissions, key);
+    this.#canWrite = mayAccess(permissions, key, "mayWrite");
     this.#canListLeases = mayListLeases(permissions);
     this.#value = new ValuePane(key);
     replace(pane, heading(key, revision), this.#stale, this.#facts, this.#actions, this.#historySection);

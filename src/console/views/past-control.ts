@@ -6,12 +6,7 @@ import { errorText } from "../error-text.ts";
 import type { Doubt, Past } from "../past.ts";
 import { timesOf } from "../store.ts";
 import { clockTime, timeText } from "../times.ts";
-
-const doubtName = "etclite-doubt";
-
-/** The URL has only the revision, and a reload must not turn it into a certain one. */
-const readDoubt = (): Doubt | undefined =>
-  JSON.parse(sessionStorage.getItem(doubtName) ?? "null") ?? undefined;
+import { currentVisit, updateVisit } from "../visit.ts";
 
 export class PastControl {
   readonly field: HTMLElement;
@@ -28,7 +23,7 @@ export class PastControl {
   readonly #onCompacted: () => void;
   #revision = 0;
   /** That of the latest time that was entered, while the view shows one of its revisions. */
-  #doubt = readDoubt();
+  #doubt = currentVisit().doubt;
   /** Identifies the latest lookup, which supersedes any earlier one. */
   #lookups = 0;
 
@@ -72,7 +67,7 @@ export class PastControl {
     this.#revision = revision;
     const isInDoubt = this.#doubt && this.#doubt.first <= revision && revision <= this.#doubt.last;
     if (!isInDoubt) this.#doubt = undefined;
-    sessionStorage.setItem(doubtName, JSON.stringify(this.#doubt ?? null));
+    updateVisit({ doubt: this.#doubt });
 
     this.#input.value = revision === 0 ? "" : String(revision);
     this.#draw("");

@@ -7,6 +7,7 @@ import { h, notify, notifyUntilClosed, type Running, replace, showDialog } from 
 import { errorText } from "../error-text.ts";
 import { countText, keysText, keyText, namesText } from "../key-texts.ts";
 import { explainCompacted } from "../past.ts";
+import { mayAccess, ownPermissions } from "../store.ts";
 import { KeyWriter, planWrites, type SkipReason, type Write, type WritePlan } from "../write-keys.ts";
 import { DeletionChoice, type Revisions } from "./deletion-choice.ts";
 
@@ -25,26 +26,36 @@ export interface WriteRequest {
   readonly leasedElsewhere?: readonly string[];
   /** Set for an undo whose deletions are not known yet: where in the history `keys` were read. */
   readonly undoes?: PastKeys;
-  /** Set for an undo whose deletions are known, earliest first. */
+  /** Set for an undo whose deletions are known, earliest first. Each key then belongs to its deletion. */
   readonly deletions?: readonly TimedDeletion[];
   /** The deletions that are selected at first. Default: the earliest. */
   readonly initial?: Revisions;
   /** Deleted keys that were left out of `keys`, because their values have been compacted. */
   readonly compacted?: readonly string[];
+  /** Sentences about the source. */
+  readonly notes?: readonly string[];
 }
 
 export interface Preview extends WriteRequest {
   readonly plan: WritePlan;
+  /** The keys of the request that were left out of `keys`, because the user's roles do not cover them. */
+  readonly denied: readonly string[];
   /** When the keys were deleted. Empty unless this is an undo. */
   readonly deletions: readonly TimedDeletion[];
 }
 
 export async function preview(request: WriteRequest, { report }: Running): Promise<Preview> {
-  const { keys, undoes, deletions = [] } = request;
+  const { undoes, deletions = [] } = request;
+  const permissions = await ownPermissions();
+  const { keys = [], forbidden = [] } = Object.groupBy(request.keys, ({ key }) =>
+    mayAccess(permissions, key, "mayRead") && mayAccess(permissions, key, "mayWrite") ? "keys" : "forbidden",
+  );
+  const denied = forbidden.map(({ key }) => key);
+
   const onBatch = () => report(`Comparing ${keysText(keys.length)}…`);
   onBatch();
   const plan = await planWrites(keys, onBatch, request.areAbsent);
-  if (undoes === undefined) return { ...request, plan, deletions };
+  if (undoes === undefined) return { ...request, keys, denied, plan, deletions };
 
   // Only now does the history have the deletion of every key that the plan found absent.
   report("Reading the deletions…");
@@ -53,7 +64,7 @@ export async function preview(request: WriteRequest, { report }: Running): Promi
   const found = await deletionsOf(names, absent, undoes).catch((error: unknown) =>
     explainCompacted(error, absent[0]!),
   );
-  return { ...request, plan, deletions: found };
+  return { ...request, keys, denied, plan, deletions: found };
 }
 
 /** The part of a plan that the selected deletions cover. */
@@ -62,7 +73,7 @@ interface Scope extends WritePlan {
   readonly exclusions: readonly string[];
 }
 
-function scopeOf(plan: WritePlan, choice: DeletionChoice | undefined): Scope {
+function scopeOf({ plan, keys, undoes }: Preview, choice: DeletionChoice | undefined): Scope {
   const { earlier = [], later = [] } = choice?.excluded ?? {};
   const excluded = new Set([...earlier, ...later]);
   const missing = new Set([...plan.absent.map(({ key }) => key), ...plan.leaseEnded]);
@@ -72,19 +83,25 @@ function scopeOf(plan: WritePlan, choice: DeletionChoice | undefined): Scope {
       when,
     );
 
-  return {
-    ...plan,
-    absent: plan.absent.filter(({ key }) => !excluded.has(key)),
-    leaseEnded: plan.leaseEnded.filter((key) => !excluded.has(key)),
-    exclusions: [...stayAbsent(earlier, "earlier"), ...stayAbsent(later, "later")],
-  };
+  const isChosen = ({ key }: KeyAndValue) => !excluded.has(key);
+  const absent = plan.absent.filter(isChosen);
+  const leaseEnded = plan.leaseEnded.filter((key) => !excluded.has(key));
+  const exclusions = choice?.isEmpty
+    ? ["Select the deletions to undo."]
+    : [...stayAbsent(earlier, "earlier"), ...stayAbsent(later, "later")];
+
+  // The values of one past revision can replace later ones, whichever deletions are selected.
+  if (undoes !== undefined) return { ...plan, absent, leaseEnded, exclusions };
+
+  const different = plan.different.filter(isChosen);
+  const sameCount = keys.filter(isChosen).length - absent.length - leaseEnded.length - different.length;
+  return { absent, different, sameCount, leaseEnded, exclusions };
 }
 
 /** Resolves when the dialog closes: to true if the keys were written, and to false if it was cancelled. */
 export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
   const { verb, plan, deletions } = previewed;
   const hasWrites = plan.absent.length + plan.different.length > 0;
-  const overwrite = overwriteChoice(plan.different);
   const writer = new KeyWriter();
   let isDone = false;
 
@@ -93,10 +110,18 @@ export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
   const earliest = deletions[0]?.revision ?? 0;
   const initial = previewed.initial ?? { first: earliest, last: earliest };
   const choice = deletions.length > 0 ? new DeletionChoice(deletions, initial, showScope) : undefined;
+  const overwriteBox = h("div", {});
   let scope: Scope;
+  let overwrite: ReturnType<typeof overwriteChoice>;
 
   function showScope(): void {
-    scope = scopeOf(plan, choice);
+    const previous = scope?.different;
+    scope = scopeOf(previewed, choice);
+    if (scope.different !== previous) {
+      overwrite = overwriteChoice(scope.different);
+      replace(overwriteBox, overwrite.element);
+    }
+
     replace(
       summary,
       paragraphsOf(previewed, scope).map((text) => h("p", {}, text)),
@@ -108,7 +133,7 @@ export async function confirmAndWrite(previewed: Preview): Promise<boolean> {
   await showDialog({
     title: hasWrites ? `${verb} these keys?` : `Nothing to ${verb.toLowerCase()}`,
     // The choice is first, so that it stays under the pointer when the summary changes its height.
-    body: h("div", {}, choice?.element, summary, exclusions, overwrite.element),
+    body: h("div", {}, choice?.element, summary, exclusions, overwriteBox),
     button: verb,
     isReady: () => scope.absent.length + overwrite.chosen().length > 0,
     submit: async (_, { signal, report }) => {
@@ -143,7 +168,10 @@ function noSpaceAdvice({ verb, revision = 0 }: WriteRequest): string {
   return `${risk} ${first} Then reclaim space, and import the file.`;
 }
 
-function paragraphsOf({ source, leasedElsewhere = [], compacted = [] }: Preview, scope: Scope): string[] {
+const deniedText = "Skipped, because you may not read and write them";
+
+function paragraphsOf(previewed: Preview, scope: Scope): string[] {
+  const { source, denied, leasedElsewhere = [], compacted = [], notes = [] } = previewed;
   const { absent, different, sameCount, leaseEnded } = scope;
   const counts = `${countText(absent.length)} new, ${countText(sameCount)} unchanged`;
   const created = absent.map(({ key }) => key);
@@ -155,6 +183,8 @@ function paragraphsOf({ source, leasedElsewhere = [], compacted = [] }: Preview,
     ...listed("Skipped, because their lease has ended", leaseEnded),
     ...listed("Skipped, because a leased key is not copied to another name", leasedElsewhere),
     ...listed("Skipped, because their values have been compacted", compacted),
+    ...listed(deniedText, denied),
+    ...notes,
   ];
 }
 
@@ -169,7 +199,11 @@ function absenceText(keys: readonly string[], when: string): string[] {
 const listed = (what: string, keys: readonly string[]): string[] =>
   keys.length === 0 ? [] : [`${what}: ${keysText(keys.length)} (${namesText(keys)}).`];
 
-function reportResult({ verb, leasedElsewhere = [] }: Preview, scope: Scope, writer: KeyWriter): void {
+function reportResult(
+  { verb, denied, leasedElsewhere = [] }: Preview,
+  scope: Scope,
+  writer: KeyWriter,
+): void {
   const done = `${pastTense[verb]} ${keysText(writer.written.size)}.`;
   const keysWith = (reason: SkipReason) =>
     [...writer.skipped.keys()].filter((key) => writer.skipped.get(key) === reason);
@@ -179,6 +213,7 @@ function reportResult({ verb, leasedElsewhere = [] }: Preview, scope: Scope, wri
     ...listed("Skipped, because you may not write all keys of their lease", keysWith("leaseDenied")),
     ...listed("Skipped, because they need a larger --max-request-bytes", keysWith("tooLarge")),
     ...listed("Skipped, because they are leased", leasedElsewhere),
+    ...listed(deniedText, denied),
     ...scope.exclusions,
   ];
   if (skipped.length === 0) notify(done);

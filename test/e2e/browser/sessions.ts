@@ -27,7 +27,7 @@ export const checkSessions = (suite: ConsoleSuite) =>
   });
 
 /** Turns authentication on, and returns a function that calls the gateway as root. */
-async function secure({ server, page, keys }: Scene) {
+export async function secure({ server, page, keys }: Scene) {
   await keys.put("secret/db", "hunter2");
   await createRootUser(server.clientPort);
   await postJson(server.clientPort, "/v3/auth/user/add", { name: "other", password: "secret" });

@@ -109,6 +109,7 @@ async function emptyPrefix(page: Page, { server, store }: World): Promise<void> 
 
   await keysOf(server).put("queue/open/00000", "written again");
   await button(page, "Undo the deletion").click();
+  await page.getByLabel("3 keys at revision").check();
   await page.getByText("2 new, 0 unchanged, 1 with a different value").waitFor();
 }
 
@@ -171,13 +172,14 @@ async function deletedPrefix(page: Page, { suite, server, store }: World): Promi
   const row = page.getByRole("row", { name: "queue/ deleted" });
   await row.waitFor();
   await page.getByText("Measured at").waitFor();
-  assert.equal(await button(page, "Undo the deletion").count(), 0);
   await row.getByRole("link").click();
-  await button(page, "Undo the deletion").waitFor();
+  await page.getByRole("row", { name: "done deleted" }).waitFor();
   await screenshots(suite, page, "deleted-prefix");
 
   await button(page, "Undo the deletion").click();
-  await page.getByText(`5 keys at revision ${mistake}`).waitFor();
+  // The two deletions could be one mistake.
+  await page.getByText("Select the deletions to undo.").waitFor();
+  await page.getByLabel(`5 keys at revision ${mistake}`).check();
   await page.getByText("1 key was deleted earlier, and stays absent").waitFor();
   await screenshots(suite, page, "deleted-prefix-preview");
   await pressInDialog(page, "Restore");
