@@ -37,6 +37,15 @@ describe("MemberStates", () => {
     assert.match(moved!.remedy, /etclite join --address/);
   });
 
+  it("omits a problem with a peer that has been removed since the report", () => {
+    const problems = [3, 4].map((id) => problemOf({ kind: "peer", text: `cannot reach member ${id}` }));
+    const [first] = withAllProblems(members.map((member) => ({ member, status: {}, problem: "", problems })));
+    assert.deepEqual(
+      first!.problems.map(({ text }) => text),
+      ["cannot reach m3"],
+    );
+  });
+
   it("queries each peer once for concurrent callers", async () => {
     const queried: string[] = [];
     const report = async ({ name }: Member): Promise<MemberReport> => {
