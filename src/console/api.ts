@@ -48,7 +48,7 @@ let current:
 export function connection(): { readonly space: Keyspace; readonly watcher: WatchMultiplexer } {
   const { token } = session;
   if (current?.token !== token) {
-    const channel = current?.space.rpc.channel ?? new WebChannel([serverUrl()]);
+    const channel = current?.space.rpc.channel ?? new WebChannel([serverUrl()], onChannelChange);
     const rpc = new RpcClient(channel, { token: token ?? undefined });
     current = {
       token,
@@ -57,6 +57,17 @@ export function connection(): { readonly space: Keyspace; readonly watcher: Watc
     };
   }
   return current;
+}
+
+/** Called when the member cannot be reached, and when it has responded to a probe. */
+export const reachability: { handle: (isReachable: boolean) => void } = { handle: () => {} };
+
+let networkErrorCount = 0;
+
+/** One failed request says little about the member. The channel follows it with a probe. */
+function onChannelChange(error?: Error): void {
+  networkErrorCount = error ? networkErrorCount + 1 : 0;
+  if (networkErrorCount !== 1) reachability.handle(error === undefined);
 }
 
 /** Called when the server requires authentication. */

@@ -9,7 +9,7 @@ import type * as wire from "../codec/gen/plain.ts";
 import type { Member } from "../codec/gen/plain.ts";
 import type { PlainInit } from "../codec/services.ts";
 import type { ProblemKind } from "../lib/problems.ts";
-import { abortPendingCalls, call, requiresLogin } from "./api.ts";
+import { abortPendingCalls, call, reachability, requiresLogin, session } from "./api.ts";
 import { admin } from "./extensions.ts";
 import { samplesIn } from "./metrics-text.ts";
 
@@ -28,8 +28,8 @@ export const readState = (alone: boolean, timeoutMs?: number) =>
 
 /** Below the 5 s of silence after which the client sends a probe of its own. */
 const pollIntervalMs = 4_000;
-/** Poll interval while the cluster is unhealthy. */
-const unhealthyPollIntervalMs = 2_000;
+/** Poll interval while the cluster is unhealthy, or its view is open. */
+const shortPollIntervalMs = 2_000;
 /** Leader timestamps that differ by less than this are treated as equal. */
 const leaderJitterMs = 2_000;
 /** A read slower than this may be waiting for a leader that has failed. */
@@ -40,7 +40,10 @@ const localPollTimeoutMs = 4_000;
 const fullPollTimeoutMs = 8_000;
 
 class ClusterPoller {
+  /** Undefined before the first response, and while the member requires a login. */
   state: ClusterState | undefined;
+  /** The other members, as last known. Their consoles are the way out if this one stops responding. */
+  peers: readonly Member[] = [];
   /** When the current leader was elected or the last one was lost, in `Date.now()` time. */
   leaderSince = 0;
   /** When the local member stopped responding, in `Date.now()` time. */
@@ -64,6 +67,16 @@ class ClusterPoller {
     return this.own?.member.name || "this member";
   }
 
+  /** Differs after each change of users, roles or the need to log in. */
+  get accountsVersion(): string {
+    return `${this.state?.auth_enabled} ${this.state?.auth_revision}`;
+  }
+
+  /** Whether the member responds, accepts the user, and has a leader. */
+  get isAvailable(): boolean {
+    return this.state !== undefined && this.hasLeader && this.unresponsiveSince === undefined;
+  }
+
   /** The shared log as the member that serves the page sees it; undefined in a Raft cluster. */
   get sharedLog(): SharedLogState | undefined {
     const { own } = this;
@@ -80,24 +93,59 @@ class ClusterPoller {
   async poll(alone = !this.pollsPeers): Promise<void> {
     clearTimeout(this.#timer);
     const startedAt = Date.now();
+    const { token } = session;
     try {
       const state = await readState(alone, alone ? localPollTimeoutMs : fullPollTimeoutMs);
-      this.state = alone ? this.#withPreviousReports(state) : state;
+      // The response names the user of the token that was sent.
+      if (token === session.token) this.#setState(state, alone);
       this.unresponsiveSince = undefined;
-      const leaderSince = Date.now() - Number(state.leader_ms);
-      // Ignore jitter caused by response latency.
-      if (Math.abs(leaderSince - this.leaderSince) > leaderJitterMs) this.leaderSince = leaderSince;
     } catch (error) {
-      if (requiresLogin(error)) throw error;
+      if (requiresLogin(error)) {
+        this.#onLoginRequired(token);
+        throw error;
+      }
       this.unresponsiveSince ??= startedAt;
       abortPendingCalls("the server is not responding");
     }
+    this.#finishPoll();
+  }
+
+  /** Calls wait for a member that refuses connections, so a poll would notice it only at its timeout. */
+  onReachability(isReachable: boolean): void {
+    const wasReachable = this.unresponsiveSince === undefined;
+    if (isReachable === wasReachable) return;
+
+    if (isReachable) {
+      this.#pollWhenVisible();
+      return;
+    }
+
+    this.unresponsiveSince = Date.now();
+    abortPendingCalls("the member cannot be reached");
+    this.#finishPoll();
+  }
+
+  #setState(state: ClusterState, alone: boolean): void {
+    this.state = alone && this.pollsPeers ? this.#withPreviousReports(state) : state;
+    this.peers = state.members.map(({ member }) => member).filter(({ ID }) => ID !== state.header?.member_id);
+
+    const leaderSince = Date.now() - Number(state.leader_ms);
+    // Ignore jitter caused by response latency.
+    if (Math.abs(leaderSince - this.leaderSince) > leaderJitterMs) this.leaderSince = leaderSince;
+  }
+
+  /** A rejection is a response too. It ends all that was known, because no poll can renew that. */
+  #onLoginRequired(rejectedToken: string | null): void {
+    const hasLoggedInSince = session.token !== null && session.token !== rejectedToken;
+    if (!hasLoggedInSince) this.state = undefined;
+    this.unresponsiveSince = undefined;
+    this.#finishPoll();
+  }
+
+  #finishPoll(): void {
     clearTimeout(this.#timer);
-    const isHealthy = this.hasLeader && this.unresponsiveSince === undefined;
-    this.#timer = setTimeout(
-      () => this.#pollWhenVisible(),
-      isHealthy ? pollIntervalMs : unhealthyPollIntervalMs,
-    );
+    const isCalm = this.hasLeader && this.unresponsiveSince === undefined && !this.pollsPeers;
+    this.#timer = setTimeout(() => this.#pollWhenVisible(), isCalm ? pollIntervalMs : shortPollIntervalMs);
     for (const listener of this.#listeners) listener();
   }
 
@@ -118,6 +166,7 @@ class ClusterPoller {
 }
 
 export const cluster = new ClusterPoller();
+reachability.handle = (isReachable) => cluster.onReachability(isReachable);
 
 /**
  * Calls a method that reads keys. Without a leader, falls back to a serializable read from the local member;

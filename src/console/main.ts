@@ -19,7 +19,7 @@ import { mayListLeases, ownPermissions, type Permission } from "./store.ts";
 import { nextTheme, showTheme, theme } from "./theme.ts";
 import type { View, ViewFactory } from "./view.ts";
 import { keysView } from "./views/keys-view.ts";
-import { startVisit } from "./visit.ts";
+import { claimHistoryEntry, currentVisit, startVisit, updateVisit } from "./visit.ts";
 
 interface Tab {
   readonly title: string;
@@ -86,6 +86,9 @@ const tabs: Readonly<Record<string, Tab>> = {
 
 let current: { name: string; view: View } | undefined;
 let permissions: readonly Permission[] | undefined;
+/** The version of the accounts at which `permissions` were read. Undefined if they may be wrong. */
+let permissionsVersion: string | undefined;
+let sessionEnd = new AbortController();
 /** The user whose data the page shows, or has shown before it was locked. Empty without authentication. */
 let shownUser = "";
 let visit: object = {};
@@ -133,6 +136,7 @@ function skipToMain(event: Event): void {
 let routeCount = 0;
 
 async function route(): Promise<void> {
+  claimHistoryEntry();
   if (isLocked) return;
 
   const count = ++routeCount;
@@ -152,7 +156,7 @@ async function route(): Promise<void> {
     if (create === undefined)
       return notify("Cannot load this view. Reload the page once the member responds.", "bad");
     current?.view.leave();
-    const view = create({ permissions, visit });
+    const view = create({ permissions, visit, sessionEnded: sessionEnd.signal });
     current = { name: known, view };
     // The cluster view has its own visible heading.
     replace(
@@ -164,7 +168,7 @@ async function route(): Promise<void> {
   current.view.show(known === name ? path : "");
 }
 
-/** Recreates the current view, after a change of user or when a leader is available again. */
+/** Recreates the current view, after a change of user or permissions, or when a leader is available again. */
 function recreateView(): void {
   current?.view.leave();
   current = undefined;
@@ -181,12 +185,14 @@ function lock(): void {
   session.end();
   current?.view.leave();
   current = undefined;
+  sessionEnd.abort();
+  sessionEnd = new AbortController();
   abortPendingCalls("the session has ended");
 
   suspendDialogs();
   // Actions that fail from now on must not report their keys either.
   notices.remove();
-  replace(main);
+  replace(main, h("p", { class: "empty locked" }, "You are not logged in."));
   replace(account);
   document.title = "etclite";
 }
@@ -197,7 +203,7 @@ function endVisit(): void {
   startVisit();
   visit = {};
   shownUser = "";
-  history.replaceState(null, "", /^#\/\w*/.exec(location.hash)?.[0] ?? "#/");
+  claimHistoryEntry();
 }
 
 let isPrompting = false;
@@ -228,8 +234,10 @@ function showAccount(): void {
 
 /** The same user still needs the report of an interrupted action, and its undo. */
 function forgetOtherUser(user: string): void {
-  const isOtherUser = shownUser !== "" && user !== "" && user !== shownUser;
+  const previous = currentVisit().user;
+  const isOtherUser = previous !== "" && user !== "" && user !== previous;
   if (isOtherUser) endVisit();
+  if (user !== "") updateVisit({ user });
 
   const mayBeOtherUser = isLocked && shownUser === "";
   if (isOtherUser || mayBeOtherUser) {
@@ -238,17 +246,39 @@ function forgetOtherUser(user: string): void {
   }
 }
 
+async function readPermissions(): Promise<void> {
+  // Without a leader, the result is a stored one.
+  const version = cluster.isAvailable ? cluster.accountsVersion : undefined;
+  const { signal } = sessionEnd;
+  const granted = await ownPermissions();
+  if (!signal.aborted) [permissions, permissionsVersion] = [granted, version];
+}
+
+let isReadingPermissions = false;
+
+/** Recreates the view if the user's permissions have changed. After a failure, the next poll tries again. */
+async function followPermissions(): Promise<void> {
+  if (isReadingPermissions || !cluster.isAvailable || permissionsVersion === cluster.accountsVersion) return;
+
+  const before = JSON.stringify(permissions);
+  isReadingPermissions = true;
+  await readPermissions().catch(() => {});
+  isReadingPermissions = false;
+  if (JSON.stringify(permissions) !== before) recreateView();
+}
+
 let isStarting = false;
 
 /** Finds out who the user is, and shows the view for that user. */
 async function start(): Promise<void> {
   let problem: string | undefined;
   permissions = undefined;
+  permissionsVersion = undefined;
   isStarting = true;
   try {
     await cluster.poll(true);
     if (cluster.state && !cluster.state.auth_enabled) session.end();
-    permissions = await ownPermissions();
+    await readPermissions();
   } catch (error) {
     // The login dialog is already open.
     if (isPrompting || requiresLogin(error)) return;
@@ -276,7 +306,19 @@ async function start(): Promise<void> {
 /** Starts again if authentication has been turned on or off, or if the last start had no response. */
 function followUser(): void {
   const isBusy = isStarting || isPrompting || cluster.unresponsiveSince !== undefined;
-  if (!isBusy && (isLocked || cluster.state?.user !== shownUser)) void start();
+  if (isBusy) return;
+
+  if (isLocked || cluster.state?.user !== shownUser) void start();
+  else void followPermissions();
+}
+
+/** The browser can restore the page from its cache, with the content of a visit that has ended meanwhile. */
+function reloadIfVisitEnded({ persisted }: PageTransitionEvent): void {
+  if (!persisted || history.state === currentVisit().id) return;
+
+  document.body.replaceChildren();
+  claimHistoryEntry();
+  location.reload();
 }
 
 async function open(): Promise<void> {
@@ -285,6 +327,8 @@ async function open(): Promise<void> {
   window.addEventListener("hashchange", () => void route());
   if (isControlPage) return route();
 
+  claimHistoryEntry();
+  window.addEventListener("pageshow", reloadIfVisitEnded);
   cluster.listen(followUser);
   await start();
   // The state bar links to this view when the member no longer responds. `route` reports a failed load.

@@ -3,6 +3,7 @@
 import { AlarmType } from "../codec/gen/services.ts";
 import { cluster, isDiskFull } from "./cluster.ts";
 import { h, replace } from "./dom.ts";
+import { consoleLinks } from "./member-link.ts";
 import { clockTime } from "./times.ts";
 
 /** How long the recovery message stays visible. */
@@ -32,7 +33,12 @@ export function stateBar(reload: () => void): HTMLElement {
       clearTimeout(hideTimer);
       const { title, text, link = "View members" } = problem;
       recoveryMessage = problem.recoveryMessage;
-      show("bad", title, text, h("a", { class: "button small", href: "#/cluster" }, link));
+      const ways = cluster.unresponsiveSince === undefined ? [] : consoleLinks(cluster.peers);
+      show("bad", title, text, ...ways, h("a", { class: "button small", href: "#/cluster" }, link));
+    } else if (cluster.state === undefined) {
+      // The user has to log in, and no data is shown.
+      recoveryMessage = "";
+      hide();
     } else if (recoveryMessage !== "") {
       hideTimer = setTimeout(hide, recoveryNoticeMs);
       const again = () => {

@@ -149,7 +149,8 @@ export async function* watch(
     for await (const { header, events, failure } of changes) {
       if (failure) throw failure instanceof CompactedError ? failure : explained(failure);
       revision = Number(header?.revision);
-      next = Math.max(next, Number(events.at(-1)?.kv?.mod_revision ?? 0) + 1);
+      // A response without events reports progress: the watch has received everything up to its revision.
+      next = Math.max(next, Number(events.at(-1)?.kv?.mod_revision ?? revision) + 1);
       yield { events: events.map(({ kv }) => versionOf(kv!)), revision, next };
     }
     signal.throwIfAborted();
@@ -281,6 +282,8 @@ export async function ownPermissions(): Promise<readonly Permission[] | undefine
     session.permissions = JSON.stringify(permissions ?? null);
     return permissions;
   } catch (error) {
+    // A client certificate can name a user that has been deleted.
+    if (hasReason(error, "userNotFound")) return [];
     if (!hasReason(error, "noLeader") || session.permissions === null) throw error;
     return (JSON.parse(session.permissions) as Permission[] | null) ?? undefined;
   }

@@ -9,13 +9,15 @@ interface Shared {
    * a WeakMap.
    */
   readonly visit: object;
+  /** Aborts when the session ends, which the same user's next login can follow. */
+  readonly sessionEnded: AbortSignal;
 }
 
 export interface View {
   readonly element: HTMLElement;
   /** Called with the part of the URL fragment after the view's name whenever it changes. */
   show(path: string): void;
-  /** Called when the user navigates away. Stops the view's background work. */
+  /** Called when the user navigates away. Stops all work but that which `sessionEnded` stops. */
   leave(): void;
 }
 

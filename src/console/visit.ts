@@ -26,6 +26,17 @@ export function updateVisit(change: Partial<Visit>): void {
   sessionStorage.setItem(storageName, JSON.stringify({ ...currentVisit(), ...change }));
 }
 
+/**
+ * Marks the current entry of the browser's history as the visit's. A page cannot delete the entries of an
+ * earlier visit, so such an entry loses its key when the user returns to it.
+ */
+export function claimHistoryEntry(): void {
+  const { id } = currentVisit();
+  const isFromOtherVisit = history.state !== null && history.state !== id;
+  const view = /^#\/\w*/.exec(location.hash)?.[0] ?? "#/";
+  history.replaceState(id, "", isFromOtherVisit ? view : undefined);
+}
+
 /** Discards the current visit. */
 export function startVisit(): Visit {
   const visit = { id: Math.random(), user: "", deletions: [] };

@@ -73,6 +73,7 @@ function clusterStateOf(
   return {
     header: responseHeader(server),
     authEnabled: server.auth.enabled,
+    authRevision: BigInt(auth.revision),
     leader: log.leader,
     leaderMs: BigInt(Math.round(log.leaderAgeMs)),
     members: states.map(({ member, secret, ...state }) => ({

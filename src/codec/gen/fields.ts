@@ -120,7 +120,7 @@ export const fieldsByMessage: Readonly<Record<string, string>> = {
   "CheckClusterRequest": "etclitepb.CheckClusterRequest 1:name:name:string 2:password:password:string",
   "Claim": "etclitepb.Claim 1:cluster_id:clusterId:uint64 2:member_id:memberId:uint64 3:priority:priority:uint32 4:last_index:lastIndex:uint64",
   "ClusterStateRequest": "etclitepb.ClusterStateRequest 1:alone:alone:bool",
-  "ClusterStateResponse": "etclitepb.ClusterStateResponse 1:header:header:ResponseHeader 2:auth_enabled:authEnabled:bool 3:leader:leader:uint64 4:leader_ms:leaderMs:int64 5:members:members:MemberState:list 6:alarms:alarms:AlarmMember:list 7:user:user:string 8:risk:risk:string",
+  "ClusterStateResponse": "etclitepb.ClusterStateResponse 1:header:header:ResponseHeader 2:auth_enabled:authEnabled:bool 3:leader:leader:uint64 4:leader_ms:leaderMs:int64 5:members:members:MemberState:list 6:alarms:alarms:AlarmMember:list 7:user:user:string 8:risk:risk:string 9:auth_revision:authRevision:uint64",
   "DefragmentMemberRequest": "etclitepb.DefragmentMemberRequest 1:memberID:memberID:uint64",
   "DefragmentMemberResponse": "etclitepb.DefragmentMemberResponse",
   "EntrySize": "etclitepb.EntrySize 1:key:key:bytes 2:is_branch:isBranch:bool 3:keys:keys:int64 4:bytes:bytes:int64 5:versions:versions:int64 6:history_bytes:historyBytes:int64",

@@ -255,6 +255,11 @@ class KeysView implements View {
   #showTools(): void {
     this.#tree.isSelecting = false;
     const reload = () => this.#reload();
+    const reloadAll = () => {
+      reload();
+      // The poll finds a change of the user's permissions.
+      cluster.poll().catch(() => {});
+    };
     const newKey = async () => (await import("./new-key.ts")).newKey(keyText(this.#dir), () => this.#load());
     const importKeys = async () => (await import("./bulk.ts")).importKeys(reload);
 
@@ -263,7 +268,7 @@ class KeysView implements View {
       this.#mayWrite && h("button", { class: "primary", onclick: action(newKey) }, "New key"),
       h("button", { onclick: () => this.#select() }, "Select"),
       this.#mayWrite && h("button", { onclick: action(importKeys) }, "Import"),
-      h("button", { onclick: reload }, "Reload"),
+      h("button", { onclick: reloadAll }, "Reload"),
     );
   }
 

@@ -26,7 +26,7 @@ import {
 } from "../accounts.ts";
 import { call } from "../api.ts";
 import { cluster } from "../cluster.ts";
-import { action, type Field, h, notify, replace, showDialog, userConfirms } from "../dom.ts";
+import { action, type Field, h, notify, patch, replace, showDialog, userConfirms } from "../dom.ts";
 import { errorText } from "../error-text.ts";
 import { isSameRange, parseRange, permissionText, permissionTypes, rangeText } from "../permission-text.ts";
 import type { ViewFactory } from "../view.ts";
@@ -34,23 +34,34 @@ import { confirmEffect } from "./confirm-effect.ts";
 
 export const usersView: ViewFactory = () => {
   const body = h("div", {}, h("p", { class: "dim" }, "Loading…"));
+  /** The version of the accounts that is shown, or being read. Undefined after a failure. */
+  let version: string | undefined;
+  let loadCount = 0;
   const load = async (): Promise<void> => {
-    const accounts = await readAccounts();
-    replace(body, switchCard(accounts, change), usersCard(accounts, change), rolesCard(accounts, change));
-  };
-  const quietly = () => {
-    load().catch((error: unknown) =>
-      replace(body, h("p", { class: "problem", role: "alert" }, errorText(error))),
-    );
+    const count = ++loadCount;
+    version = cluster.accountsVersion;
+    try {
+      const accounts = await readAccounts();
+      if (count !== loadCount) return;
+      replace(body, switchCard(accounts, change), usersCard(accounts, change), rolesCard(accounts, change));
+    } catch (error) {
+      if (count !== loadCount) return;
+      version = undefined;
+      patch(body, h("p", { class: "problem", role: "alert" }, errorText(error)));
+    }
   };
   /** Makes a call, shows a confirmation and reloads the view. */
   const change: Change = async (method, request, done) => {
     await changeAccounts(() => call(method, request));
     notify(done);
-    quietly();
+    // The poll reloads the view, and finds a change of the user or of the user's own permissions.
+    cluster.poll(true).catch(() => {});
   };
-  quietly();
-  return { element: h("div", { class: "page" }, body), show() {}, leave() {} };
+  const leave = cluster.listen(
+    () => cluster.isAvailable && version !== cluster.accountsVersion && void load(),
+  );
+  void load();
+  return { element: h("div", { class: "page" }, body), show() {}, leave };
 };
 
 type Change = <Request>(
@@ -94,10 +105,7 @@ function turnOff(change: Change): Promise<void> {
     text: "All clients will have unrestricted access.",
     button: "Turn off",
     danger: true,
-    submit: async () => {
-      await change(auth.authDisable, {}, "Authentication is off.");
-      void showNewUser();
-    },
+    submit: () => change(auth.authDisable, {}, "Authentication is off."),
   });
 }
 

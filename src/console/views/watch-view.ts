@@ -1,8 +1,10 @@
-/** The Watch view, which shows events live. It pauses in another view, and then catches up. */
+/** The Watch view, which shows events live. The watch continues while another view is shown. */
 import { CompactedError } from "../../client/client-error.ts";
+import { childController } from "../../client/waiting.ts";
 import { hasReason } from "../../codec/errors/etcd-error.ts";
+import { connection } from "../api.ts";
 import { parseKey, prefixEnd } from "../bytes.ts";
-import { h, tableHead } from "../dom.ts";
+import { h, patch, tableHead } from "../dom.ts";
 import { errorText } from "../error-text.ts";
 import { keyText } from "../key-texts.ts";
 import { type KeysTarget, keysPath, parseKeysPath } from "../keys-link.ts";
@@ -13,11 +15,15 @@ import { EventRows, eventColumns, rowsMax } from "./event-rows.ts";
 
 const views = new WeakMap<object, WatchView>();
 
-export const watchView: ViewFactory = ({ permissions, visit }) => {
+export const watchView: ViewFactory = ({ permissions, visit, sessionEnded }) => {
   const view = views.get(visit) ?? new WatchView(permissions);
   views.set(visit, view);
+  view.sessionEnded = sessionEnded;
   return view;
 };
+
+/** Progress keeps a quiet watch ahead of compaction, so that it can resume after a pause without a gap. */
+const progressIntervalMs = 1_000;
 
 const plain = { spellcheck: "false", autocapitalize: "off" };
 
@@ -30,6 +36,7 @@ interface Started {
 
 class WatchView implements View {
   readonly element: HTMLElement;
+  sessionEnded: AbortSignal | undefined;
   readonly #prefix = h("input", { type: "text", placeholder: "all keys", ...plain });
   readonly #exact = h("input", { type: "checkbox" });
   readonly #from = h("input", { type: "number", min: "0", max: "999999999999999", placeholder: "now" });
@@ -78,12 +85,11 @@ class WatchView implements View {
     const target = parseKeysPath(path);
     const isStarted = this.#started !== undefined && keysPath(this.#started.target) === keysPath(target);
     if (path !== "" && !isStarted) this.#start(target);
-    else if (this.#started) void this.#follow(this.#started);
+    else if (this.#started && this.#stream?.signal.aborted) void this.#follow(this.#started);
+    else this.#showForm();
   }
 
-  leave(): void {
-    this.#stream?.abort();
-  }
+  leave(): void {}
 
   get #typedTarget(): KeysTarget {
     const key = parseKey(this.#prefix.value);
@@ -115,18 +121,22 @@ class WatchView implements View {
     const target = this.#started?.target;
     this.#button.textContent = target ? "Stop" : "Watch";
     this.#prefix.readOnly = this.#from.readOnly = this.#exact.disabled = target !== undefined;
-    history.replaceState(null, "", target ? `#/watch/${keysPath(target)}` : "#/watch");
+    if (this.element.isConnected)
+      history.replaceState(history.state, "", target ? `#/watch/${keysPath(target)}` : "#/watch");
   }
 
   async #follow(started: Started): Promise<void> {
     this.#stream?.abort();
-    this.#stream = new AbortController();
+    this.#stream = childController(this.sessionEnded);
     this.#showForm();
     this.#state.textContent = "Connecting…";
 
     const { key, isPrefix } = started.target;
     const range = { key, rangeEnd: isPrefix ? prefixEnd(key) : "" };
     const follow = async (visible: AbortSignal) => {
+      const timer = setInterval(() => connection().watcher.requestProgress(), progressIntervalMs);
+      visible.addEventListener("abort", () => clearInterval(timer));
+
       let connectedAt: number | undefined;
       for await (const { events, revision, next } of watch(range, started.next, visible)) {
         visible.throwIfAborted();
@@ -135,7 +145,7 @@ class WatchView implements View {
         this.#seen += events.length;
         this.#rows.addEvents(events, connectedAt);
         this.#showOmitted();
-        this.#state.textContent = `Watching: ${this.#eventsSeen}, revision ${revision}.`;
+        patch(this.#state, `Watching: ${this.#eventsSeen}, revision ${revision}.`);
       }
     };
     await whileVisible(this.#stream.signal, follow, (error) => this.#onError(error, started));
@@ -168,7 +178,7 @@ class WatchView implements View {
       this.#seen > rowsMax && `Only the latest ${rowsMax} events are shown.`,
       this.#hasGap && "This watch has a gap.",
     ];
-    this.#omitted.textContent = notes.filter(Boolean).join(" ");
+    patch(this.#omitted, notes.filter(Boolean).join(" ") || undefined);
   }
 
   get #eventsSeen(): string {

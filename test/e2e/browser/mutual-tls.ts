@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { type BrowserContext, chromium } from "playwright-core";
@@ -47,6 +47,12 @@ export async function checkMutualTls(suite: ConsoleSuite): Promise<void> {
   });
 
   await check(
+    "mTLS: a certificate logs its user in, whose permissions the page follows",
+    "app",
+    certificateLogin,
+  );
+
+  await check(
     "mTLS: only a trusted origin can use the certificate",
     "root",
     async ({ context, url, ctl, pagePort }) => {
@@ -69,6 +75,23 @@ export async function checkMutualTls(suite: ConsoleSuite): Promise<void> {
       assert.equal(await written("localhost"), "connect,grpc-web");
     },
   );
+}
+
+async function certificateLogin({ context, url, ctl }: Site): Promise<void> {
+  await ctl("put /app/greeting hello", "put /other/secret hidden");
+  const page = await context.newPage();
+  await page.goto(`${url}/console`);
+  await node(page, "other/").waitFor();
+
+  await enableAuth(ctl);
+  await page.locator(".user", { hasText: "app" }).waitFor();
+  await node(page, "/app/greeting").waitFor();
+  assert.equal(await page.getByRole("dialog").count(), 0);
+
+  await ctl("role grant-permission app --prefix read /other/");
+  await node(page, "/other/secret").waitFor();
+  await ctl("user delete app");
+  await page.getByText("None of your roles has read permission.").waitFor();
 }
 
 /**
@@ -133,7 +156,7 @@ async function withSite(
   body: (site: Site) => Promise<void>,
 ): Promise<void> {
   if (spawnSync("pk12util").error) skip("libnss3-tools is not installed");
-  const home = join(dir, `mtls-${user}`);
+  const home = mkdtempSync(join(dir, `mtls-${user}-`));
   mkdirSync(join(home, "profile", "Default"), { recursive: true });
   const env = { PATH: process.env["PATH"]!, HOME: home };
   const shell = async (script: string) =>

@@ -1,4 +1,4 @@
-/** `npm run suite -- browser` runs Chromium and Firefox directly against the server, without a proxy. */
+/** `npm run suite -- browser` runs Chromium and Firefox against the server. */
 import { join } from "node:path";
 import { Report } from "../../framework/report.ts";
 import { keepScratchDirs } from "../../framework/scratch.ts";
@@ -6,6 +6,7 @@ import { setUpSuite } from "../../framework/suite.ts";
 import { checkApiServer } from "./api-server.ts";
 import { launchChromium } from "./chromium.ts";
 import { checkConsole } from "./console.ts";
+import { checkCurrentState } from "./current-state.ts";
 import { checkExactActions } from "./exact-actions.ts";
 import { checkFaults } from "./faults.ts";
 import { checkFirefox } from "./firefox.ts";
@@ -16,6 +17,7 @@ import { checkMutualTls } from "./mutual-tls.ts";
 import { checkPrefixes } from "./prefixes.ts";
 import { checkProtocols } from "./protocols.ts";
 import { checkRepeatedUndo } from "./repeated-undo.ts";
+import { checkReverseProxy } from "./reverse-proxy.ts";
 import { checkSeenWrites } from "./seen-writes.ts";
 import { checkSessions } from "./sessions.ts";
 import { checkSharedLog } from "./shared-log.ts";
@@ -45,6 +47,7 @@ await checkRepeatedUndo({ ...suite, pictures });
 await checkExactActions({ ...suite, pictures });
 await checkSeenWrites({ ...suite, pictures });
 await checkSessions({ ...suite, pictures });
+await checkCurrentState({ ...suite, pictures });
 await checkUnknowns({ ...suite, pictures });
 await checkLargeStore({ ...suite, pictures });
 await checkFirefox({ ...suite, pictures });
@@ -55,6 +58,7 @@ await checkWitness({ ...suite, pictures });
 await checkFaults({ ...suite, pictures });
 await checkMaintenance({ ...suite, pictures });
 await checkMutualTls({ ...suite, pictures });
+await checkReverseProxy({ ...suite, pictures });
 await browser.close();
 if (report.failures.length > 0) keepScratchDirs();
 report.finish();

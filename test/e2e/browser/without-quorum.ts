@@ -100,8 +100,9 @@ export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
     await page.locator("main").getByText("requires a leader").waitFor();
     await cluster.startMember(second);
     await page.getByText("reaches a leader again").waitFor();
-    await page.getByRole("button", { name: "Reload" }).click();
     await page.getByText("Authentication is off").waitFor();
+    await page.getByRole("button", { name: "Reload" }).click();
+    await page.getByText("reaches a leader again").waitFor({ state: "hidden" });
     assert.deepEqual(problems, []);
     await close();
   });

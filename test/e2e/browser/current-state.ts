@@ -1,0 +1,132 @@
+/** Tests that messages and permissions follow the current state, and that nothing of a user outlives a logout. */
+import assert from "node:assert/strict";
+import { eventually } from "../../../src/lib/testing/eventually.ts";
+import { httpGet, postJson } from "../../framework/http.ts";
+import { base64, button, type ConsoleSuite, logIn, node, screenshots, setVisible } from "./console-page.ts";
+import { type ClusterScene, checkEach, checkEachInCluster, type Scene } from "./own-server.ts";
+import { createRootUser } from "./protocols.ts";
+import { secure } from "./sessions.ts";
+
+export async function checkCurrentState(suite: ConsoleSuite): Promise<void> {
+  await checkEach(suite, {
+    "current: the page follows the user's permissions, and the list of users": permissions,
+    "current: a quiet watch has no gap after a compaction": quietWatch,
+    "current: Back shows no key of the previous user": backButton,
+  });
+  await checkEachInCluster(suite, {
+    "current: the login follows the leader and its own member, and links to the others": loginObstacles,
+  });
+}
+
+const gone = { state: "hidden" } as const;
+
+async function permissions(scene: Scene): Promise<void> {
+  const { page, open } = scene;
+  const post = await secure(scene);
+  await button(page, "Log out").click();
+  await logIn(page, "other", "secret");
+  await button(page, "Log out").waitFor();
+  await open("users");
+  await button(page, "New role").waitFor();
+
+  await post("auth/role/add", { name: "reader" });
+  await post("auth/role/grant", { name: "reader", perm: { permType: "READ", key: base64("secret/db") } });
+  await button(page, "Revoke read secret/db").waitFor();
+
+  await post("auth/user/revoke", { name: "other", role: "root" });
+  await page.getByText("None of your roles has read permission.").waitFor();
+  assert.equal(await page.getByRole("link", { name: "Users" }).count(), 0);
+
+  await post("auth/user/grant", { user: "other", role: "reader" });
+  await node(page, "secret/db").click();
+  await page.getByText("hunter2").waitFor();
+  assert.equal(await button(page, "Edit").count(), 0);
+}
+
+async function quietWatch({ server, page, keys, open }: Scene): Promise<void> {
+  const writeElsewhere = async () => {
+    await keys.put("busy", "");
+    const revision = await keys.put("busy", "");
+    await postJson(server.clientPort, "/v3/kv/compaction", { revision });
+    return revision;
+  };
+  await open("watch/quiet/?prefix");
+  await page.getByText("Watching: 0 events").waitFor();
+
+  // An event in another view is not lost either.
+  await open("leases");
+  await page.getByText("There are no leases.").waitFor();
+  await keys.put("quiet/away", "");
+  await writeElsewhere();
+  await open("watch");
+  await page.getByText("Watching: 1 event,").waitFor();
+
+  await page.getByText(`Watching: 1 event, revision ${await writeElsewhere()}.`).waitFor();
+  await setVisible(page, false);
+  await eventually("the watch ends", async () =>
+    /^etcd_debugging_mvcc_watcher_total 0$/m.test((await httpGet(server.clientPort, "/metrics")).body),
+  );
+  await keys.put("quiet/hidden", "");
+  await setVisible(page, true);
+  await page.getByText("Watching: 2 events").waitFor();
+  assert.equal(await page.getByText("This watch has a gap.").count(), 0);
+}
+
+async function backButton(scene: Scene): Promise<void> {
+  const { page, open } = scene;
+  await secure(scene);
+  await open("keys/secret/db");
+  await page.getByText("hunter2").waitFor();
+  await open("watch/secret/?prefix");
+  await page.getByText("Watching: 0 events").waitFor();
+  await open("leases");
+  await page.reload();
+  await button(page, "Log out").click();
+  await page.getByRole("dialog", { name: "Log in" }).waitFor();
+
+  await page.goBack();
+  await page.waitForURL(/#\/watch$/);
+  await logIn(page, "other", "secret");
+  await page.getByText("Not watching.").waitFor();
+  await page.goBack();
+  await page.getByRole("heading", { name: "All keys" }).waitFor();
+  assert.doesNotMatch(page.url() + (await page.title()), /secret/);
+
+  // The user's own entries keep their keys.
+  await open("keys/secret/db");
+  await page.getByText("hunter2").waitFor();
+  await open("leases");
+  await page.getByText("There are no leases.").waitFor();
+  await page.goBack();
+  await page.getByText("hunter2").waitFor();
+}
+
+async function loginObstacles({ suite, cluster, page }: ClusterScene): Promise<void> {
+  const [first, ...others] = cluster.members;
+  await createRootUser(first!.clientPort);
+  await postJson(first!.clientPort, "/v3/auth/enable", {});
+  const login = page.getByRole("dialog", { name: "Log in" });
+  await login.waitFor();
+
+  await Promise.all(others.map((member) => member.kill()));
+  await login.getByText("This member cannot reach a leader.").waitFor();
+  await logIn(page, "root", "secret");
+  await login.getByText("requires a leader").waitFor();
+  await Promise.all(others.map((member) => cluster.startMember(member)));
+  await login.getByText("Logging in is not possible").waitFor(gone);
+  await login.getByText("requires a leader").waitFor(gone);
+  await logIn(page, "root", "secret");
+  await button(page, "Log out").waitFor();
+
+  await first!.kill();
+  await page.getByText(`No response from ${first!.name}`).waitFor();
+  await button(page, "Log out").click();
+  await page.getByText("You are not logged in.").waitFor();
+  const link = page.getByRole("link", { name: `Open ${others[0]!.name}` });
+  assert.equal(await link.getAttribute("href"), `${others[0]!.url}/console#/cluster`);
+  await screenshots(suite, page, "logged-out-of-silent-member");
+
+  await cluster.startMember(first!);
+  await login.waitFor();
+  await page.getByText("No response from").waitFor(gone);
+}
