@@ -1,5 +1,9 @@
 /** The question before a change that the server cannot make conditional, such as one of users or members. */
-import { type DialogOptions, h, replace, showDialog } from "../dom.ts";
+import { pause } from "../../client/waiting.ts";
+import { type DialogOptions, h, patch, showDialog } from "../dom.ts";
+import { whileVisible } from "../live.ts";
+
+const rereadMs = 2_000;
 
 export interface EffectQuestion extends Omit<DialogOptions, "text" | "body"> {
   /** Reads the current state, and returns paragraphs about what the change would do to it. */
@@ -12,14 +16,25 @@ export async function confirmEffect({ effect, submit, ...options }: EffectQuesti
   let shown: readonly string[] = [];
   const show = (paragraphs: readonly string[]) => {
     shown = paragraphs;
-    replace(
+    patch(
       body,
       paragraphs.map((text) => h("p", {}, text)),
     );
   };
   show(await effect());
 
-  return showDialog({
+  // A disabled button cannot ask again, so the dialog follows the state that has disabled it.
+  const closed = new AbortController();
+  const followObstacle = async (visible: AbortSignal) => {
+    await pause(rereadMs, visible);
+    if (visible.aborted || options.isReady?.() !== false) return;
+
+    show(await effect());
+    body.dispatchEvent(new Event("change", { bubbles: true }));
+  };
+  void whileVisible(closed.signal, followObstacle, () => {});
+
+  await showDialog({
     ...options,
     body,
     async submit(values, running) {
@@ -31,4 +46,5 @@ export async function confirmEffect({ effect, submit, ...options }: EffectQuesti
       throw new Error("The effect has changed since the question. Read it again before you confirm.");
     },
   });
+  closed.abort();
 }

@@ -208,12 +208,14 @@ function userRow({ name, roles: own }: User, { isEnabled, roles }: Accounts, cha
 
 interface Revocation {
   readonly label: string;
+  /** That of the question. Default: the label. */
+  readonly title?: string;
   readonly effect: () => Promise<string[]>;
   readonly submit: () => Promise<void>;
 }
 
-function removableTag(text: string, { label, effect, submit }: Revocation): HTMLElement {
-  const remove = () => confirmEffect({ title: `${label}?`, effect, button: "Revoke", danger: true, submit });
+function removableTag(text: string, { label, title = `${label}?`, effect, submit }: Revocation): HTMLElement {
+  const remove = () => confirmEffect({ title, effect, button: "Revoke", danger: true, submit });
   return h(
     "span",
     { class: "tag" },
@@ -281,6 +283,7 @@ function roleRow({ name, permissions }: Role, isAuthEnabled: boolean, change: Ch
     const text = permissionText(permission);
     return removableTag(text, {
       label: `Revoke ${text}`,
+      title: "Revoke this permission?",
       effect: () => effectOfRevokingPermission(name, permission),
       submit: () => change(auth.roleRevokePermission, { role: name, key, range_end }, "Revoked."),
     });

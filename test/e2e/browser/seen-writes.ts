@@ -119,4 +119,8 @@ async function removal({ cluster, page }: ClusterScene): Promise<void> {
   await pressInDialog(page, "Remove");
   await page.getByText("The quorum would be lost").waitFor();
   assert.ok(await button(page, "Remove").isDisabled());
+
+  await cluster.startMember(third!);
+  await page.getByText("The cluster will have 2 voters").waitFor();
+  assert.ok(await button(page, "Remove").isEnabled());
 }

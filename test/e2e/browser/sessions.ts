@@ -156,6 +156,8 @@ async function authSwitch({ suite, server, page, keys, open }: Scene): Promise<v
 
   await postJson(server.clientPort, "/v3/auth/user/delete", { name: "root" });
   await turnOn();
+  await page.getByText("This adds the user root").waitFor();
+  await turnOn();
   await button(page, "Log out").waitFor();
   await page.getByText("everything").waitFor();
   assert.equal(await button(page, "Delete").count(), 0);
