@@ -242,6 +242,8 @@ export class DetailedError extends Error {
   }
 }
 
+const slowSubmitMs = 1_000;
+
 /**
  * Shows a modal form. Resolves when `submit` has succeeded or the user has cancelled. Typed text is discarded
  * only after the user confirms that.
@@ -269,12 +271,17 @@ export function showDialog(options: DialogOptions): Promise<void> {
     if (options.body) options.body.inert = isBusy;
     showReadiness();
   };
+  const showWaiting = () => {
+    const isAsking = [...openDialogs.keys()].at(-1) !== dialog;
+    if (fields.inert && !isAsking && !progress.hasChildNodes()) replace(progress, "Waiting for the member…");
+  };
   const onsubmit = (event: Event) => {
     event.preventDefault();
     const focused = document.activeElement as HTMLElement | null;
     // Text typed from now on would be lost when the dialog closes.
     setBusy(true);
     for (const part of [problem, detail]) replace(part);
+    setTimeout(showWaiting, slowSubmitMs);
     options.submit(read(), { signal, report: (text) => replace(progress, text) }).then(
       () => closed.abort(),
       (error: unknown) => {

@@ -74,7 +74,7 @@ function scrollToItem(item: Element | null): void {
 
 interface TreeOptions {
   /** Called when the user opens a key, or expands or collapses a directory outside selection mode. */
-  readonly onOpen: (entry: Selected) => void;
+  readonly onOpen: (entry: Selected, isCollapsed?: boolean) => void;
   /** Called when the selection may have changed. */
   readonly onCheck: () => void;
 }
@@ -152,7 +152,11 @@ export class KeyTree {
   }
 
   #toggle(item: HTMLElement): void {
-    this.#selection.toggle(entryIn(item));
+    const entry = entryIn(item);
+    if (this.#selection.covers(entry) && !this.#selection.has(entry))
+      notify("A ticked directory includes all of its keys. Untick it to select single ones.", "bad");
+
+    this.#selection.toggle(entry);
     this.#showSelection();
   }
 
@@ -510,7 +514,7 @@ export class KeyTree {
     if (expanded === "false") this.#open(item, entry.key, depth);
     this.#clicked = entry.isDirectory ? entry.key : undefined;
 
-    if (!this.isSelecting) this.#options.onOpen(entry);
+    if (!this.isSelecting) this.#options.onOpen(entry, expanded === "true");
     else if (!entry.isDirectory) this.#toggle(item);
   }
 

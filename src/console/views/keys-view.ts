@@ -9,7 +9,7 @@ import { countText, keyText } from "../key-texts.ts";
 import { type KeysTarget, keysLink, parseKeysPath } from "../keys-link.ts";
 import { followKeys, whileVisible } from "../live.ts";
 import type { Selected } from "../selection.ts";
-import { chooseSeparator, dirOf, separator } from "../separator.ts";
+import { chooseSeparator, dirOf, parentOf, separator } from "../separator.ts";
 import { mayWriteAny, type Permission } from "../store.ts";
 import { KeyTree } from "../tree.ts";
 import type { View, ViewFactory } from "../view.ts";
@@ -31,7 +31,7 @@ class KeysView implements View {
   readonly #permissions: readonly Permission[] | undefined;
   readonly #pane = h("section", { class: "pane detail", "aria-label": "Key" });
   readonly #tree = new KeyTree({
-    onOpen: (entry) => this.#open(entry),
+    onOpen: (entry, isCollapsed) => this.#open(entry, isCollapsed),
     onCheck: () => this.#showSelection(),
   });
   readonly #search = h("input", {
@@ -204,9 +204,9 @@ class KeysView implements View {
     return this.#pane.offsetParent !== null;
   }
 
-  #open({ key, isDirectory }: Selected): void {
+  #open({ key, isDirectory }: Selected, isCollapsed = false): void {
     const wouldHideTree = isDirectory && !this.#isPaneVisible;
-    if (wouldHideTree) this.#dir = key;
+    if (wouldHideTree) this.#dir = isCollapsed ? parentOf(key) : key;
     else location.hash = keysLink({ key, isPrefix: isDirectory, revision: this.#revision });
   }
 

@@ -9,6 +9,7 @@ import { errorText } from "../error-text.ts";
 import { countText, keysText } from "../key-texts.ts";
 import { grantLease, haveSameKeys, maxConcurrentRequests, readLease, revokeLease } from "../leases.ts";
 import { whileVisible } from "../live.ts";
+import type { Permission } from "../store.ts";
 import type { View, ViewFactory } from "../view.ts";
 import { keyList } from "./key-list.ts";
 import { LeaseRow } from "./lease-row.ts";
@@ -18,7 +19,7 @@ const pageLeases = 200;
 const listIntervalMs = 15_000;
 const tickMs = 250;
 
-export const leasesView: ViewFactory = () => new LeasesView();
+export const leasesView: ViewFactory = ({ permissions }) => new LeasesView(permissions);
 
 /** One loop makes all reads, so that they never pile up on a slow member. */
 class LeasesView implements View {
@@ -40,7 +41,10 @@ class LeasesView implements View {
     for (const row of this.#rows.values()) row.showTimeLeft();
   }, tickMs);
 
-  constructor() {
+  readonly #permissions: readonly Permission[] | undefined;
+
+  constructor(permissions: readonly Permission[] | undefined) {
+    this.#permissions = permissions;
     const grant = h("button", { class: "primary", onclick: action(() => this.#grant()) }, "Grant a lease");
     const reload = h("button", { onclick: () => this.#reload() }, "Reload");
     const list = h("div", { class: "card scroll" }, this.#table, this.#footer);
@@ -102,7 +106,7 @@ class LeasesView implements View {
 
     const added = [...listed].filter((id) => !this.#rows.has(id)).slice(0, this.#wanted - this.#rows.size);
     for (const id of added) {
-      const row = new LeaseRow(id, () => this.#revoke(id));
+      const row = new LeaseRow(id, this.#permissions, () => this.#revoke(id));
       this.#rows.set(id, row);
       this.#body.append(row.element);
     }

@@ -1,5 +1,6 @@
 /** The Metrics view, which plots the local member's Prometheus metrics. */
 
+import { pause } from "../../client/waiting.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { cluster } from "../cluster.ts";
 import { h, patch } from "../dom.ts";
@@ -93,7 +94,14 @@ const chartsOf = (hasSharedLog: boolean): readonly Chart[] => [
   },
 ];
 
-export const metricsView: ViewFactory = () => new MetricsView();
+const views = new WeakMap<object, MetricsView>();
+
+/** The plots keep their samples while another view is shown. */
+export const metricsView: ViewFactory = ({ visit }) => {
+  const view = views.get(visit) ?? new MetricsView();
+  views.set(visit, view);
+  return view;
+};
 
 class MetricsView implements View {
   readonly element: HTMLElement;
@@ -110,9 +118,8 @@ class MetricsView implements View {
   /** The timestamps shared by all lines. */
   readonly #times: number[] = [];
   #before: { at: number; samples: Samples } | undefined;
-  #timer: ReturnType<typeof setTimeout> | undefined;
-  #isClosed = false;
-  readonly #unlisten = cluster.listen(() => this.#showSource());
+  /** Undefined while another view is shown. */
+  #shownUntil: AbortController | undefined;
 
   constructor() {
     const plots = this.#shown.map(({ plot }) => plot.element);
@@ -123,16 +130,24 @@ class MetricsView implements View {
       this.#problem,
       h("div", { class: "plots" }, plots),
     );
-    this.#showSource();
-    this.#loop(secondScrapeDelayMs);
   }
 
-  show(): void {}
+  show(): void {
+    if (this.#shownUntil !== undefined) return;
+
+    this.#shownUntil = new AbortController();
+    const { signal } = this.#shownUntil;
+    signal.addEventListener(
+      "abort",
+      cluster.listen(() => this.#showSource()),
+    );
+    this.#showSource();
+    void this.#loop(signal);
+  }
 
   leave(): void {
-    this.#isClosed = true;
-    this.#unlisten();
-    clearTimeout(this.#timer);
+    this.#shownUntil?.abort();
+    this.#shownUntil = undefined;
   }
 
   /**
@@ -156,17 +171,11 @@ class MetricsView implements View {
     );
   }
 
-  /** Scrapes now, again after `nextDelayMs`, and from then on at the regular interval. */
-  #loop(nextDelayMs: number): void {
-    this.#scrape()
-      .then(
-        () => "",
-        (error: unknown) => errorText(error),
-      )
-      .then((problem) => {
-        this.#problem.textContent = problem;
-        if (!this.#isClosed) this.#timer = setTimeout(() => this.#loop(scrapeIntervalMs), nextDelayMs);
-      });
+  async #loop(signal: AbortSignal): Promise<void> {
+    for (let delayMs = secondScrapeDelayMs; !signal.aborted; delayMs = scrapeIntervalMs) {
+      this.#problem.textContent = await this.#scrape().then(() => "", errorText);
+      await pause(delayMs, signal);
+    }
   }
 
   async #scrape(): Promise<void> {

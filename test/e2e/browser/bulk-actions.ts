@@ -37,6 +37,8 @@ export async function checkBulkActions(suite: ConsoleSuite, server: ServerProces
     // Items inside a selected directory are not counted separately.
     await boxOf("/").click();
     await page.getByText("1 selected").waitFor();
+    await boxOf("shop/").click();
+    await page.getByText("A ticked directory includes all of its keys.").waitFor();
     await boxOf("/").click();
     await page.getByText("Select keys and directories").waitFor();
     await boxOf("shop/").click();

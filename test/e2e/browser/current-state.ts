@@ -41,6 +41,15 @@ async function permissions(scene: Scene): Promise<void> {
   await node(page, "secret/db").click();
   await page.getByText("hunter2").waitFor();
   assert.equal(await button(page, "Edit").count(), 0);
+
+  await post("lease/grant", { ID: "7", TTL: "600" });
+  await post("auth/role/grant", {
+    name: "reader",
+    perm: { permType: "READ", key: "AA==", range_end: "AA==" },
+  });
+  await page.getByRole("link", { name: "Leases" }).click();
+  await page.getByText("0000000000000007").waitFor();
+  assert.equal(await button(page, "Revoke").count(), 0);
 }
 
 async function quietWatch({ server, page, keys, open }: Scene): Promise<void> {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { postJson } from "../../framework/http.ts";
-import { button, type ConsoleSuite, screenshots, setVisible } from "./console-page.ts";
+import { button, type ConsoleSuite, screenshot, screenshots, setVisible, tooWide } from "./console-page.ts";
 import { numbered } from "./many-keys.ts";
 import { checkEach, type Scene } from "./own-server.ts";
 
@@ -10,6 +10,7 @@ export const checkUnknowns = (suite: ConsoleSuite) =>
   checkEach(suite, {
     "unknown: a watch marks a compaction while its tab was hidden, and dropped rows": watchGap,
     "unknown: a silent member has no role, and its metrics a gap": silentMember,
+    "unknown: a dialog shows that it waits, and a lease a key that it has gained": waiting,
     "unknown: a diff is next to its versions, and shows a change of formatting": longHistory,
   });
 
@@ -60,6 +61,11 @@ async function silentMember({ suite, server, page, open }: Scene): Promise<void>
   await line(/L.*M.*L/);
   await screenshots(suite, page, "metrics-gap");
 
+  await open("leases");
+  await page.getByText("There are no leases.").waitFor();
+  await open("metrics");
+  await line(/L.*M.*L/);
+
   await open("cluster");
   server.signal("SIGSTOP");
   try {
@@ -77,6 +83,22 @@ async function silentMember({ suite, server, page, open }: Scene): Promise<void>
   }
 }
 
+async function waiting({ server, page, keys, open }: Scene): Promise<void> {
+  await postJson(server.clientPort, "/v3/lease/grant", { ID: "7", TTL: "600" });
+  await open("leases");
+  await page.getByRole("cell", { name: "10 min", exact: true }).last().waitFor();
+  await keys.put("lock", "", "7");
+  await page.getByRole("link", { name: "lock" }).click();
+
+  const released = Promise.withResolvers<void>();
+  await page.route("**/etcdserverpb.KV/Txn", (route) => released.promise.then(() => route.continue()));
+  await button(page, "Edit").click();
+  await button(page, "Save").click();
+  await page.getByText("Waiting for the member…").waitFor();
+  released.resolve();
+  await page.getByText("Saved.").waitFor();
+}
+
 async function longHistory({ suite, page, keys, open }: Scene): Promise<void> {
   for (let version = 0; version < 200; version++) await keys.put("config", `{"version":${version}}`);
   await keys.put("config", '{ "version": 199 } ');
@@ -91,4 +113,11 @@ async function longHistory({ suite, page, keys, open }: Scene): Promise<void> {
   ];
   assert.ok(diff!.y - row!.y < page.viewportSize()!.height);
   await screenshots(suite, page, "long-history");
+
+  await page.getByText("The latest 200 of 201 versions.").waitFor();
+  await button(page, "Show more").click();
+  await page.getByRole("cell", { name: '{"version":0}' }).waitFor();
+  await page.setViewportSize({ width: 320, height: 640 });
+  assert.deepEqual(await tooWide(page), []);
+  await screenshot(suite, page, "long-history-narrow");
 }
