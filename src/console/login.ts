@@ -9,7 +9,7 @@ import { errorText } from "./error-text.ts";
 import { whileVisible } from "./live.ts";
 import { consoleLinks } from "./member-link.ts";
 
-const pollIntervalMs = 2_000;
+const pollIntervalMs = 4_000;
 
 export async function logIn(name: string, password: string): Promise<void> {
   session.start((await call(authenticate, { name, password }, { timeoutMs: 15_000 })).token);
@@ -70,7 +70,7 @@ async function findObstacle(): Promise<HTMLElement[]> {
 
 /** Checks for a leader through /health, which needs no authentication. */
 async function isLeaderless(): Promise<boolean> {
-  const signal = AbortSignal.timeout(1_000);
+  const signal = AbortSignal.timeout(pollIntervalMs);
   const response = await fetch(`${serverUrl()}/health`, { signal }).catch(() => undefined);
   return /NO LEADER|SHARED LOG/.test((await response?.text().catch(() => "")) ?? "");
 }

@@ -284,6 +284,16 @@ function showStartCommand(results: HTMLElement, added: Member, members: readonly
   const command = startCommandOf(added, named);
   const text = "Use an empty data directory, and add the member's listen URLs, client URLs and TLS flags.";
   showCard(results, `Start ${added.name}`, [h("p", {}, text), commandBlock(command)]);
+
+  // The command is of no use once the member has started, or has been removed.
+  const card = results.firstElementChild!;
+  let wasListed = false;
+  const unlisten = cluster.listen(() => {
+    const listed = cluster.peers.find(({ ID }) => ID === added.ID);
+    if (listed ? listed.name !== "" : wasListed) card.remove();
+    wasListed ||= listed !== undefined;
+    if (!card.isConnected) unlisten();
+  });
 }
 
 function promote(member: Member): Promise<void> {

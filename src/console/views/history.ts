@@ -3,10 +3,10 @@ import type { RevisionTime } from "../../codec/gen/plain.ts";
 import { textOf } from "../bytes.ts";
 import { guessFormat, objectTitle } from "../decode-value.ts";
 import { action, h, replace, tableHead } from "../dom.ts";
-import { errorText } from "../error-text.ts";
 import { hasManagedFields } from "../format-value.ts";
 import { countText } from "../key-texts.ts";
 import { decompress } from "../kubernetes/compression.ts";
+import { readProblem } from "../read-problem.ts";
 import { type Author, authorsOf, historyOf, timesOf, type Version } from "../store.ts";
 import { clockTime, timeText } from "../times.ts";
 import { drawDiff } from "./diff.ts";
@@ -65,7 +65,7 @@ export class KeyHistory {
       const rows = await this.#rowsOf(versions.slice(0, pageVersions));
       if (read === this.#reads) this.#draw(versions, rows);
     } catch (error) {
-      reading.replaceWith(h("p", { class: "problem", role: "alert" }, errorText(error)));
+      reading.replaceWith(readProblem(error, () => this.read()));
     }
   }
 

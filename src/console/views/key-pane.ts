@@ -13,6 +13,7 @@ import { keysLink } from "../keys-link.ts";
 import { decompress } from "../kubernetes/compression.ts";
 import { readLease } from "../leases.ts";
 import { whileVisible } from "../live.ts";
+import { readProblem } from "../read-problem.ts";
 import { followKey, getKey, mayAccess, mayListLeases, type Permission, type Version } from "../store.ts";
 import type { KeyHistory } from "./history.ts";
 import { keyFacts } from "./key-facts.ts";
@@ -113,7 +114,7 @@ export class KeyPane {
       if (old) this.#open(old, "");
       else this.#showOld(`This key did not exist at revision ${revision}.`);
     } catch (error) {
-      this.#showOld(errorText(error));
+      this.#showOld(readProblem(error, () => this.#openPast()));
     }
   }
 
@@ -184,12 +185,18 @@ export class KeyPane {
     this.#pane.scrollTo({ top: 0 });
   }
 
-  #showOld(text: string, button?: HTMLElement | false): void {
+  #showOld(text: string | HTMLElement, button?: HTMLElement | false): void {
     const latest = h("button", { onclick: () => this.#returnToPresent() }, "Show latest");
     this.#showsOld = true;
     replace(
       this.#facts,
-      h("div", { class: "card old row wrap" }, h("p", { class: "grow" }, text), button, latest),
+      h(
+        "div",
+        { class: "card old row wrap" },
+        typeof text === "string" ? h("p", {}, text) : text,
+        button,
+        latest,
+      ),
     );
   }
 

@@ -2,8 +2,8 @@
 
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import { h, replace } from "../dom.ts";
-import { errorText } from "../error-text.ts";
 import type { Doubt, Past } from "../past.ts";
+import { readProblem } from "../read-problem.ts";
 import { timesOf } from "../store.ts";
 import { clockTime, timeText } from "../times.ts";
 import { currentVisit, updateVisit } from "../visit.ts";
@@ -94,7 +94,7 @@ export class PastControl {
       this.note,
       this.#revision > 0 && h("div", { class: "row" }, h("p", { class: "grow" }, text), now),
       this.#doubt && this.#warning(this.#doubt),
-      error !== undefined && h("p", { class: "problem", role: "alert" }, errorText(error)),
+      error !== undefined && readProblem(error, () => this.show(this.#revision)),
     );
   }
 

@@ -2,7 +2,17 @@
 import assert from "node:assert/strict";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet, postJson } from "../../framework/http.ts";
-import { base64, button, type ConsoleSuite, logIn, node, screenshots, setVisible } from "./console-page.ts";
+import { freePort } from "../../framework/ports.ts";
+import {
+  base64,
+  button,
+  type ConsoleSuite,
+  logIn,
+  node,
+  pressInDialog,
+  screenshots,
+  setVisible,
+} from "./console-page.ts";
 import { type ClusterScene, checkEach, checkEachInCluster, type Scene } from "./own-server.ts";
 import { createRootUser } from "./protocols.ts";
 import { secure } from "./sessions.ts";
@@ -11,10 +21,12 @@ export async function checkCurrentState(suite: ConsoleSuite): Promise<void> {
   await checkEach(suite, {
     "current: the page follows the user's permissions, and the list of users": permissions,
     "current: a quiet watch has no gap after a compaction": quietWatch,
+    "current: a read that an outage has failed is repeated after it": outage,
     "current: Back shows no key of the previous user": backButton,
   });
   await checkEachInCluster(suite, {
     "current: the login follows the leader and its own member, and links to the others": loginObstacles,
+    "current: the removal of an unstarted learner leaves healthy members, and no start command": learner,
   });
 }
 
@@ -79,6 +91,46 @@ async function quietWatch({ server, page, keys, open }: Scene): Promise<void> {
   await setVisible(page, true);
   await page.getByText("Watching: 2 events").waitFor();
   assert.equal(await page.getByText("This watch has a gap.").count(), 0);
+}
+
+async function outage({ page, keys }: Scene): Promise<void> {
+  await keys.put("greeting", "");
+  await node(page, "greeting").waitFor();
+  await page.getByText("Measured at").waitFor();
+
+  await page.route("**/*pb.*/*", (route) => route.abort());
+  await page.getByText("No response from").waitFor();
+  await button(page, "Measure").click();
+  await page.getByRole("region", { name: "Prefix" }).getByRole("alert").waitFor();
+  await page.unroute("**/*pb.*/*");
+  await page.getByRole("table").getByRole("link", { name: "greeting" }).waitFor();
+}
+
+async function learner({ page }: ClusterScene): Promise<void> {
+  await page.getByRole("link", { name: "Cluster" }).click();
+  await button(page, "Add member").click();
+  await page.getByLabel("Name", { exact: true }).fill("late");
+  await page.getByLabel("Peer URLs").fill(`http://127.0.0.1:${await freePort()}`);
+
+  // A cluster refuses new members during its first seconds.
+  const command = page.getByRole("region", { name: "Start late" });
+  await eventually(
+    "the learner is added",
+    async () => {
+      await pressInDialog(page, "Add");
+      await command.or(page.getByText("the cluster refuses this")).waitFor();
+      return command.isVisible();
+    },
+    { timeoutMs: 60_000 },
+  );
+  await page.getByRole("heading", { name: "3 of 4 members healthy" }).waitFor();
+
+  const card = page.getByRole("article").filter({ hasText: "(not started)" });
+  await card.getByRole("button", { name: "Remove" }).click();
+  await pressInDialog(page, "Remove");
+  const headline = page.getByRole("heading", { name: /of 3 members healthy/ });
+  assert.equal(await headline.innerText(), "3 of 3 members healthy");
+  await command.waitFor(gone);
 }
 
 async function backButton(scene: Scene): Promise<void> {
