@@ -1,4 +1,4 @@
-/** Tests that messages and permissions follow the current state, and that nothing of a user outlives a logout. */
+/** Tests that messages and permissions follow the current state, and that a logout leaves nothing behind. */
 import assert from "node:assert/strict";
 import { eventually } from "../../../src/lib/testing/eventually.ts";
 import { httpGet, postJson } from "../../framework/http.ts";
