@@ -146,9 +146,19 @@ export interface CompactionRequest {
   readonly physical: boolean;
 }
 
+/**
+ * The first `count` responses of a large transaction, in wire format. Their elements of `responses` are only
+ * outlines, for the metrics and the audit log: they keep their kind, `deleted` and `succeeded`.
+ */
+export interface EncodedResponses {
+  readonly count: number;
+  readonly chunks: readonly (Uint8Array | OmittedRows)[];
+}
+
 export interface TxnResponse<Range = EncodedRange> {
   readonly succeeded: boolean;
   readonly responses: readonly ResponseOp<Range>[];
+  readonly encoded?: EncodedResponses;
   /**
    * The revision after the transaction, used in the header of the top-level response. It is 0 for a nested
    * transaction, whose header etcd leaves empty.

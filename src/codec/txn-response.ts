@@ -4,6 +4,7 @@
  * depth. A large response is encoded in chunks.
  */
 
+import { assert } from "../lib/assert.ts";
 import { noBytes } from "../lib/bytes.ts";
 import type { Steps } from "../lib/steps.ts";
 import { ChunkWriter, estimateRowsSize, singlePassBytesMax } from "./chunk-writer.ts";
@@ -54,7 +55,9 @@ export function isSmallTxnResponse(response: TxnResponse): boolean {
 }
 
 /** Whether any deletion has `omittedPrevKvs`. */
-export function hasOmittedRows({ responses }: TxnResponse): boolean {
+export function hasOmittedRows({ responses, encoded }: TxnResponse): boolean {
+  if (encoded?.chunks.some((chunk) => !(chunk instanceof Uint8Array))) return true;
+
   return responses.some((op) => {
     if (op.kind === "txn") return hasOmittedRows(op.txn);
     return op.kind === "deleteRange" && op.deleteRange.omittedPrevKvs !== undefined;
@@ -85,10 +88,17 @@ function opHeader(revision: number): HeaderFields {
 const nestedTxnHeader = opHeader(0);
 
 function txnSize(header: HeaderFields, response: TxnResponse, sizes: number[]): number {
-  let size = headerSize(header) + boolFieldSize(response.succeeded);
-  for (const op of response.responses) {
+  const { succeeded, responses, encoded } = response;
+  let size = headerSize(header) + boolFieldSize(succeeded);
+  if (encoded !== undefined) size += encoded.chunks.reduce((bytes, { length }) => bytes + length, 0);
+  return size + responsesSize(responses, encoded?.count ?? 0, responses.length, sizes);
+}
+
+function responsesSize(responses: readonly ResponseOp[], from: number, to: number, sizes: number[]): number {
+  let size = 0;
+  for (let index = from; index < to; index++) {
     const slot = sizes.push(0) - 1;
-    const opSize = responseSize(op, sizes);
+    const opSize = responseSize(responses[index]!, sizes);
     sizes[slot] = opSize;
     size += lengthFieldSize(lengthFieldSize(opSize));
   }
@@ -121,9 +131,29 @@ function writeTxn(
   response: TxnResponse,
   state: WriteState,
 ): number {
+  const { succeeded, responses, encoded } = response;
   at = writeHeader(buffer, at, header);
-  at = writeBoolField(buffer, at, succeededTag, response.succeeded);
-  for (const op of response.responses) {
+  at = writeBoolField(buffer, at, succeededTag, succeeded);
+  if (encoded === undefined) return writeResponses(buffer, at, responses, 0, responses.length, state);
+
+  for (const chunk of encoded.chunks) {
+    assert(chunk instanceof Uint8Array, "a response with omitted rows can only be encoded in chunks");
+    buffer.set(chunk, at);
+    at += chunk.length;
+  }
+  return writeResponses(buffer, at, responses, encoded.count, responses.length, state);
+}
+
+function writeResponses(
+  buffer: Uint8Array,
+  at: number,
+  responses: readonly ResponseOp[],
+  from: number,
+  to: number,
+  state: WriteState,
+): number {
+  for (let index = from; index < to; index++) {
+    const op = responses[index]!;
     const size = state.sizes[state.next++]!;
     at = writeLength(buffer, at, responsesTag, lengthFieldSize(size));
     at = writeLength(buffer, at, opTags[op.kind], size);
@@ -146,15 +176,27 @@ function writeResponse(buffer: Uint8Array, at: number, op: ResponseOp, state: Wr
 }
 
 function estimateTxnSize(response: TxnResponse): number {
-  let size = response.responses.length * opOverheadBytes;
+  if (response.encoded !== undefined) return Number.POSITIVE_INFINITY;
+
+  let size = 0;
   for (const op of response.responses) {
     if (size > singlePassBytesMax) break;
-    if (op.kind === "range") size += op.range.bytes * rangeCopyWeight;
-    else if (op.kind === "deleteRange") size += estimateDeleteRangeSize(op.deleteRange);
-    else if (op.kind === "txn") size += estimateTxnSize(op.txn);
-    else if (op.put.prevKv !== undefined) size += estimateRowsSize([op.put.prevKv]);
+    size += estimateOpSize(op);
   }
   return size;
+}
+
+function estimateOpSize(op: ResponseOp): number {
+  switch (op.kind) {
+    case "range":
+      return opOverheadBytes + op.range.bytes * rangeCopyWeight;
+    case "put":
+      return opOverheadBytes + (op.put.prevKv === undefined ? 0 : estimateRowsSize([op.put.prevKv]));
+    case "deleteRange":
+      return opOverheadBytes + estimateDeleteRangeSize(op.deleteRange);
+    case "txn":
+      return opOverheadBytes + estimateTxnSize(op.txn);
+  }
 }
 
 function* writeTxnChunks(
@@ -165,22 +207,48 @@ function* writeTxnChunks(
   chunks.push(encodeHeader(header));
   const succeeded = new Uint8Array(boolFieldSize(response.succeeded));
   chunks.push(checkFilled(succeeded, writeBoolField(succeeded, 0, succeededTag, response.succeeded)));
-  for (const op of response.responses) {
-    const opField = chunks.open();
-    const responseField = chunks.open();
-    yield* writeResponseChunks(chunks, op);
-    chunks.close(opTags[op.kind], responseField);
-    chunks.close(responsesTag, opField);
+  for (const chunk of response.encoded?.chunks ?? []) chunks.push(chunk);
+  yield* writeResponsesChunks(chunks, response.responses, response.encoded?.count ?? 0);
+}
+
+/** Writes the responses from index `from` on. Adjacent small ones share a chunk. */
+export function* writeResponsesChunks(
+  chunks: ChunkWriter<OmittedRows>,
+  responses: readonly ResponseOp[],
+  from: number,
+): Steps<void> {
+  while (from < responses.length) {
+    const to = endOfSinglePass(responses, from);
+    if (to > from) {
+      const sizes: number[] = [];
+      const buffer = new Uint8Array(responsesSize(responses, from, to, sizes));
+      chunks.push(checkFilled(buffer, writeResponses(buffer, 0, responses, from, to, { sizes, next: 0 })));
+      from = to;
+    } else {
+      const op = responses[from++]!;
+      const opField = chunks.open();
+      const responseField = chunks.open();
+      yield* writeResponseChunks(chunks, op);
+      chunks.close(opTags[op.kind], responseField);
+      chunks.close(responsesTag, opField);
+    }
     yield;
   }
 }
 
-function* writeResponseChunks(chunks: ChunkWriter<OmittedRows>, op: ResponseOp): Steps<void> {
-  if (op.kind === "txn") {
-    if (isSmallTxnResponse(op.txn)) chunks.push(encodeTxnResponse(nestedTxnHeader, op.txn));
-    else yield* writeTxnChunks(chunks, nestedTxnHeader, op.txn);
-    return;
+/** Returns the index after the responses from `from` on that can be encoded in one pass. */
+function endOfSinglePass(responses: readonly ResponseOp[], from: number): number {
+  let size = 0;
+  for (let index = from; index < responses.length; index++) {
+    size += estimateOpSize(responses[index]!);
+    if (size > singlePassBytesMax) return index;
   }
+  return responses.length;
+}
+
+function* writeResponseChunks(chunks: ChunkWriter<OmittedRows>, op: ResponseOp): Steps<void> {
+  if (op.kind === "txn") return yield* writeTxnChunks(chunks, nestedTxnHeader, op.txn);
+
   const header = opHeader(op.revision);
   if (op.kind === "range") {
     for (const chunk of [encodeHeader(header), ...op.range.batches, encodeRangeEnd(op.range)])

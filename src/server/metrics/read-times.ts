@@ -107,9 +107,8 @@ export class ReadTimes {
     if (ok) countTxn(metrics, request, outcome);
     if (ok && tookMs > traceAfterMs) this.#options.slowTraces.readTxn(outcome, startMs, nowMs);
     if (!this.#countIfSlow(tookMs)) return;
-    const counts = ok
-      ? outcome.responses.map((op) => (op.kind === "range" ? `range_response_count:${op.range.rows}` : ""))
-      : [];
+    const whole = ok && outcome.encoded === undefined ? outcome.responses : [];
+    const counts = whole.map((op) => (op.kind === "range" ? `range_response_count:${op.range.rows}` : ""));
     const response = ok ? `responses:<${counts.join(" ")}>` : "";
     this.#warn("read-only txn ", txnText(request), tookMs, response, ok ? undefined : outcome);
   }

@@ -40,9 +40,7 @@ const smallTxnOpsMax = 16;
  * What apply takes for an operation, and what it adds, besides the pairs, for one that returns a key or a
  * range.
  */
-const appliedBytes = { op: 512, key: 448, range: 832 };
-/** What the encoding of an operation's response takes. */
-const encodedOpBytes = 256;
+const appliedBytes = { op: 512, key: 256, range: 512 };
 /** What the writer thread takes for an operation's change. */
 const writtenOpBytes = 512;
 /** The codes of a wait that the log has not completed. */
@@ -207,7 +205,7 @@ function proposeTxn(
     }
 
     const resumeWriter = server.heavyWork.beforeWriter((job?.ops ?? 0) * writtenOpBytes);
-    const chunks = encodeInJob(server, server.header(), response!, job, resumeWriter);
+    const chunks = encodeInJob(server.header(), response!, job, resumeWriter);
     if (hasOmittedRows(response!)) {
       reservation?.end();
       respondWithOmittedRows(server, call, chunks);
@@ -290,7 +288,7 @@ function readTxn(server: ServerView, call: GrpcCall, read: TxnRead): void {
         return call.respond(encodeTxnResponse(header, response));
       }
 
-      const steps = withoutOmittedRows(encodeInJob(server, header, response, job));
+      const steps = withoutOmittedRows(encodeInJob(header, response, job));
       const done = (parts: Uint8Array[]) => call.respondParts(parts);
       runWithinSendBudget(server, { call, reservation, steps, done, failed: (error) => call.fail(error) });
       return true;
@@ -299,19 +297,15 @@ function readTxn(server: ServerView, call: GrpcCall, read: TxnRead): void {
   });
 }
 
-/** The encoding cannot wait for memory, so other work must leave it some. */
 function* encodeInJob(
-  server: ServerView,
   header: HeaderFields,
   response: TxnResponse,
   job: TxnJob | undefined,
   onEnd?: () => void,
 ): Steps<ResponseChunk[]> {
-  const release = server.heavyWork.hold((job?.ops ?? 0) * encodedOpBytes);
   try {
     return yield* encodeTxnResponseChunks(header, response);
   } finally {
-    release();
     job?.end();
     onEnd?.();
   }

@@ -1,9 +1,11 @@
 /** Turns the store's encoded ranges into objects, with the protobuf library. */
 import assert from "node:assert/strict";
 import { fromBinary } from "@bufbuild/protobuf";
-import { RangeResponseSchema } from "../../../codec/gen/etcdserverpb/rpc_pb.ts";
+import { RangeResponseSchema, TxnResponseSchema } from "../../../codec/gen/etcdserverpb/rpc_pb.ts";
 import type { EncodedRange, RangeRequest, RangeResponse, TxnResponse } from "../../../codec/kv.ts";
-import { plainKeyValue } from "../../../codec/testing/plain.ts";
+import { plainKeyValue, plainTxnResponse } from "../../../codec/testing/plain.ts";
+import { encodeTxnResponse } from "../../../codec/txn-response.ts";
+import { noBytes } from "../../../lib/bytes.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
 import type { MvccStore } from "../store.ts";
@@ -24,6 +26,14 @@ export function* decodedRange(
 }
 
 export function decodeTxn(response: TxnResponse): TxnResponse<RangeResponse> {
+  if (response.encoded !== undefined) {
+    const message = encodeTxnResponse(
+      { prefix: noBytes, revision: response.revision, raftTerm: 0 },
+      response,
+    );
+    return decodeTxn(plainTxnResponse(fromBinary(TxnResponseSchema, message)));
+  }
+
   const responses = response.responses.map((op) => {
     if (op.kind === "txn") return { ...op, txn: decodeTxn(op.txn) };
     return op.kind === "range" ? { ...op, range: decodeRange(op.range) } : op;

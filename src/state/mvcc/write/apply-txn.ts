@@ -8,13 +8,12 @@
 import { errors } from "../../../codec/errors/table.ts";
 import type {
   DeleteRangeRequest,
-  EncodedRange,
   PutRequest,
   RequestOp,
-  ResponseOp,
   TxnRequest,
   TxnResponse,
 } from "../../../codec/kv.ts";
+import { emptyRange, TxnDraft } from "../../../codec/txn-draft.ts";
 import { toBinaryKey } from "../../../lib/binary-key.ts";
 import type { Revision } from "../../../lib/ids.ts";
 import type { Steps } from "../../../lib/steps.ts";
@@ -117,20 +116,21 @@ function checkRangeRevision(requested: number, current: Revision, compacted: Rev
 
 /** Runs a plan that contains only ranges, at any nesting depth. */
 export function* runReadPlan(view: ReadView, plan: TxnPlan, reads: TxnReads): Steps<TxnResponse> {
-  const responses: ResponseOp[] = [];
+  const responses = new TxnDraft();
   let child = 0;
   for (const op of plan.ops) {
+    if (responses.isFull) yield* responses.encode();
     if (op.kind === "txn") {
       const txn = yield* runReadPlan(view, plan.nested[child++]!, reads);
-      responses.push({ kind: "txn", txn: { ...txn, revision: 0 } });
+      responses.add({ kind: "txn", txn: { ...txn, revision: 0 } });
       continue;
     }
     if (op.kind !== "range") throw new Error("mvcc: read-only transaction contains a write");
     const { slowReads } = view.layers;
-    responses.push({ kind: "range", range: yield* reads.range(view, op.range), revision: view.revision });
+    responses.add({ kind: "range", range: yield* reads.range(view, op.range), revision: view.revision });
     if (responses.length % 32 === 0 || view.layers.slowReads !== slowReads) yield;
   }
-  return { succeeded: plan.succeeded, responses, revision: view.revision };
+  return responses.toResponse(plan.succeeded, view.revision);
 }
 
 /**
@@ -144,34 +144,35 @@ export function* runPlan(
   reads = TxnReads.truncating(layers.compactRevision),
   prevKvLimit = new PrevKvLimit(layers.prevKvBytesMax, () => opsOf(plan)),
 ): Steps<TxnResponse> {
-  const responses: ResponseOp[] = [];
+  const responses = new TxnDraft();
   let child = 0;
   for (const op of plan.ops) {
+    if (responses.isFull) yield* responses.encode();
     const { slowReads } = layers;
     switch (op.kind) {
       case "range": {
         const range = skipReads
           ? emptyRange
           : yield* reads.range(new ReadView(layers, layers.writeRevision), op.range);
-        responses.push({ kind: "range", range, revision: layers.writeRevision });
+        responses.add({ kind: "range", range, revision: layers.writeRevision });
         break;
       }
       case "put": {
-        const put = writePut(layers, skipReads ? withoutPrevKv(op.put) : op.put);
-        responses.push({ kind: "put", put, revision: layers.writeRevision });
+        const put = writePut(layers, asApplied(op.put, skipReads));
+        responses.add({ kind: "put", put, revision: layers.writeRevision });
         break;
       }
       case "deleteRange": {
         const deleteRange = yield* writeDeleteRange(
           layers,
-          skipReads ? withoutPrevKv(op.deleteRange) : op.deleteRange,
+          asApplied(op.deleteRange, skipReads),
           prevKvLimit,
         );
-        responses.push({ kind: "deleteRange", deleteRange, revision: layers.writeRevision });
+        responses.add({ kind: "deleteRange", deleteRange, revision: layers.writeRevision });
         break;
       }
       case "txn":
-        responses.push({
+        responses.add({
           kind: "txn",
           txn: yield* runPlan(layers, plan.nested[child++]!, skipReads, reads, prevKvLimit),
         });
@@ -181,7 +182,9 @@ export function* runPlan(
     }
     if (responses.length % 32 === 0 || layers.slowReads !== slowReads) yield;
   }
-  return { succeeded: plan.succeeded, responses, revision: 0 };
+  return responses.toResponse(plan.succeeded, 0);
 }
 
-const emptyRange: EncodedRange = { batches: [], rows: 0, bytes: 0, count: 0, more: false };
+function asApplied<T extends { readonly prevKv: boolean }>(request: T, skipReads: boolean): T {
+  return skipReads ? withoutPrevKv(request) : request;
+}

@@ -5,6 +5,7 @@ import { Random } from "../../../../test/framework/random.ts";
 import { type Compare, CompareResult, CompareTarget } from "../../../codec/kv.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
 import { randomSeed } from "../../../lib/testing/random-seed.ts";
+import { decodeTxn } from "../testing/decode.ts";
 import { storeFixture } from "../testing/fixture.ts";
 import { bytes, compare, leaseId, ops, term, txnRequest } from "../testing/requests.ts";
 
@@ -70,6 +71,33 @@ describe("the comparisons of a transaction that has read much", () => {
     const [one, many] = [stepsOf(1), stepsOf(128)];
     assert.ok(many < 10 * one, `${many} steps, and ${one} for one comparison`);
   });
+});
+
+describe("the response of a large transaction", () => {
+  const count = 2_000;
+  const cases = {
+    gets: [(store, request) => store.readTxn(request), (key) => ops.range(key), (op) => op.range.kvs[0]],
+    puts: [
+      (store, request, index) => store.applyTxn(request, index, term),
+      (key) => ops.put(key, "new", { prevKv: true }),
+      (op) => op.put.prevKv,
+    ],
+  };
+
+  for (const [name, [run, opOf, pairOf]] of Object.entries(cases)) {
+    it(`is encoded while its ${name} run, and has all their pairs`, () => {
+      const { store, txn, next } = storeFixture();
+      txn({ success: times(count, (index) => ops.put(keyAt(index), `value ${index}`)) });
+      const success = times(count, (index) => opOf(keyAt(index)));
+      const response = finish(run(store, txnRequest({ success }), next()));
+
+      assert.ok(response.encoded.count > count / 2);
+      assert.deepEqual(
+        decodeTxn(response).responses.map((op) => pairOf(op).value),
+        times(count, (index) => bytes(`value ${index}`)),
+      );
+    });
+  }
 });
 
 describe("the estimate of a transaction's response", () => {
