@@ -19,7 +19,7 @@ const contents = [
   /^dist\/npm\/THIRD-PARTY-LICENSES\.txt$/,
   /^dist\/npm\/.*\.([cm]?js|json)$/,
   /^dist\/npm\/.*\.d\.c?ts$/,
-  /^src\/cmd\/npm\/\w+\.cjs$/,
+  /^src\/cmd\/npm\/[\w-]+\.cjs$/,
   /^proto\/.*\.proto$/,
   /^examples\//,
   /^docs\/clients\//,

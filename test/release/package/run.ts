@@ -60,6 +60,9 @@ await report.check("installs offline as a single package without install scripts
   assert.equal(scripts, undefined);
 });
 
+// Before any command has run, because the commands add a cache to the installed package.
+await lintPackage(tarball, join(modules, "etclite"), report);
+
 await report.check("the bundle of `ctl` reaches the offline commands, and never holds a store", async () => {
   const etclite = join(modules, ".bin", "etclite");
   const run = (...args: string[]) => mustExec(etclite, args, { cwd: dir });
@@ -76,7 +79,6 @@ await report.check("the bundle of `ctl` reaches the offline commands, and never 
   assert.match(unheld.stderr, /^Error: cannot connect to the store .* has it open/);
 });
 
-await lintPackage(tarball, join(modules, "etclite"), report);
 await checkRuntimeFlags(report);
 if (options.quick) {
   report.finish();
