@@ -81,8 +81,9 @@ async function statusOf(
   };
 }
 
+/** Without etcdctl, because a busy host takes longer to start it 150 times than a check may take. */
 async function put(member: ClusterMember, key: string, value: string): Promise<void> {
-  await ctl(member, "put", key, value);
+  await member.client.put(key, value);
 }
 
 const etcliteValue = (key: string): string | undefined => {

@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it } from "node:test";
-import { runConcurrentLoad } from "../../framework/concurrent-load.ts";
+import { loadTimeoutMs, patientServerFlags, runConcurrentLoad } from "../../framework/concurrent-load.ts";
 import { startFromSource } from "../../framework/source-server.ts";
 
-it("a fresh server completes bursts of calls on several connections", { timeout: 120_000 }, async () => {
+it("a fresh server completes bursts of calls on several connections", { timeout: loadTimeoutMs }, async () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-load-"));
-  const server = await startFromSource({ dir });
+  const server = await startFromSource({ dir, flags: patientServerFlags });
   try {
     await runConcurrentLoad(server.clientPort);
   } finally {
