@@ -449,7 +449,7 @@ audit-log-maxage: 0
 # Export OpenTelemetry spans to a collector.
 enable-distributed-tracing: false
 
-# Address of the OpenTelemetry collector (OTLP over gRPC).
+# Address of the OpenTelemetry collector (OTLP over gRPC), such as HOST:PORT or unix:///PATH.
 distributed-tracing-address: 'localhost:4317'
 
 # Service name reported in spans. Use the same name for all members.

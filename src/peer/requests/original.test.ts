@@ -19,11 +19,11 @@ describe("a request to the local member's peer URL", () => {
   });
 
   before(async () => {
-    const report = () => ({
+    const freshReport = async () => ({
       status: { header: { memberId: 1n, clusterId: 7n }, leader: 2n, raftIndex: 9n },
       problem: "",
     });
-    const status = { versions: stubVersions, report };
+    const status = { versions: stubVersions, freshReport };
     running = await TestMember.start({ id: 1, instanceId: "first", member: { status } });
   });
   after(() => running.stop());

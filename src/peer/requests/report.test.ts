@@ -27,7 +27,7 @@ describe("status requests to a peer", () => {
       member: {
         status: {
           versions: stubVersions,
-          report: () => ({ status, problem: "a full disk", etcliteVersion: "1.2.3" }),
+          freshReport: async () => ({ status, problem: "a full disk", etcliteVersion: "1.2.3" }),
         },
       },
     });

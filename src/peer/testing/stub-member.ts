@@ -14,7 +14,7 @@ export function stubMember(changes: StubOverrides): LocalMember & LocalRaftLog {
       return stub;
     },
     cluster: { members: () => [], downgrade: { enabled: false, targetVersion: "" } },
-    status: { versions: stubVersions, report: () => ({ problem: "" }) },
+    status: { versions: stubVersions, freshReport: async () => ({ problem: "" }) },
     reconfiguration: { promoteHere: unknown },
     receive() {},
     receiveSnapshot: async () => {},
