@@ -6,6 +6,7 @@ import type { WatchEvent } from "../../client/watch-multiplexer.ts";
 import { hasReason } from "../../codec/errors/etcd-error.ts";
 import type { Event } from "../../codec/gen/plain.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
+import { limitDelay } from "../../lib/sleep.ts";
 import type { CtlCall } from "./call.ts";
 
 /**
@@ -50,7 +51,7 @@ export async function* watchUntil(
   const timeoutMs = call.flags.durationMs("command-timeout");
   try {
     for (;;) {
-      const timer = setTimeout(() => watch.cancel(), timeoutMs);
+      const timer = setTimeout(() => watch.cancel(), limitDelay(timeoutMs));
       const response = await watch.next().finally(() => clearTimeout(timer));
       if (response === undefined) throw unconfirmed(end, timeoutMs);
       if (response.compactRevision !== 0n) return yield response.compactRevision;

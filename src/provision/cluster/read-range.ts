@@ -1,8 +1,10 @@
 /** Reads a range of any size at one revision, in memory that does not grow with the keys. */
 import { ClientError } from "../../client/client-error.ts";
 import { range, rangeStream } from "../../client/methods/kv.ts";
+import { GrpcCode } from "../../codec/errors/etcd-error.ts";
 import type { KeyValue } from "../../codec/gen/plain.ts";
 import { concatBytes, prefixEnd } from "../../lib/bytes.ts";
+import { limitDelay } from "../../lib/sleep.ts";
 import { type ClusterConnection, isTooLarge } from "./connection.ts";
 
 export interface KeyRange {
@@ -24,6 +26,9 @@ const pageBytes = 2 * 1024 * 1024;
 const zero = Uint8Array.of(0);
 /** The last code point, which is also a valid bound for a server that stores its keys as text. */
 const textEnd = new TextEncoder().encode("\u{10ffff}");
+const allKeys: KeyRange = { key: zero, range_end: zero };
+const textKeys: KeyRange = { key: zero, range_end: textEnd };
+const keysAfterText: KeyRange = { key: textEnd, range_end: zero };
 
 export const prefixRange = (prefix: Uint8Array): KeyRange => ({
   key: prefix.length === 0 ? zero : prefix,
@@ -37,17 +42,36 @@ export function outermost(prefixes: readonly string[]): string[] {
 }
 
 /**
- * Divides a range without an end into a bounded one, and a rest that is usually empty. kine does not read the
- * end `\0` as "all further keys", and omits keys without an error.
+ * Yields the ranges to read instead of `keys`. kine does not read the end `\0` as "all further keys", and omits
+ * keys without an error. So all keys are read as a bounded range, and then the rest, if there is any.
+ * `revisionOf` is called after the first range has been read, and may return 0 for the current revision.
  */
-export function boundedParts(keys: KeyRange): KeyRange[] {
-  const isOpen = Buffer.compare(keys.range_end, zero) === 0;
-  if (!isOpen || Buffer.compare(keys.key, textEnd) >= 0) return [keys];
+export async function* boundedParts(
+  connection: ClusterConnection,
+  keys: KeyRange,
+  revisionOf: () => bigint,
+): AsyncGenerator<KeyRange> {
+  const isAll = [keys.key, keys.range_end].every((bound) => Buffer.compare(bound, zero) === 0);
+  if (!isAll) return yield keys;
 
-  return [
-    { key: keys.key, range_end: textEnd },
-    { key: textEnd, range_end: zero },
-  ];
+  yield textKeys;
+  if (await hasKeysAfterText(connection, revisionOf())) yield keysAfterText;
+}
+
+async function hasKeysAfterText(connection: ClusterConnection, at: bigint): Promise<boolean> {
+  const countOf = (keys: KeyRange, revision: bigint) =>
+    connection.call(range, { ...keys, revision, count_only: true });
+
+  try {
+    return (await countOf(keysAfterText, at)).count > 0n;
+  } catch (error) {
+    // kine passes the end to its database, and PostgreSQL rejects that byte.
+    if (!(error instanceof ClientError) || error.code !== GrpcCode.unknown) throw error;
+  }
+
+  const all = await countOf(allKeys, at);
+  const text = await countOf(textKeys, at || all.header!.revision);
+  return all.count > text.count;
 }
 
 /**
@@ -61,7 +85,7 @@ export async function* readRange(
 ): AsyncGenerator<Page, void, undefined> {
   let revision = at;
   let count = 0;
-  for (const part of boundedParts(keys)) {
+  for await (const part of boundedParts(connection, keys, () => revision)) {
     const earlierCount = count;
     let total = 0;
     for await (const page of pagesOf(connection, part, revision)) {
@@ -126,7 +150,7 @@ async function readPage(connection: ClusterConnection, request: Request, keysMax
 async function* streamed({ client, timeoutMs }: ClusterConnection, request: Request) {
   const ended = new AbortController();
   const unlessSilent = <T>(work: Promise<T>): Promise<T> => {
-    const timer = setTimeout(() => ended.abort(), timeoutMs);
+    const timer = setTimeout(() => ended.abort(), limitDelay(timeoutMs));
     return work.finally(() => clearTimeout(timer));
   };
 

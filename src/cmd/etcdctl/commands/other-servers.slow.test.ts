@@ -1,6 +1,7 @@
 /** Runs `history`, `export` and `ls` against imitations of servers that respond differently from etcd 3.7. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { EtcdError, GrpcCode } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
 import { decode, encode } from "../../../codec/messages.ts";
 import type { GrpcCall, GrpcHandler } from "../../../transport/grpc.ts";
@@ -72,6 +73,11 @@ describe("history", () => {
     assert.deepEqual([status, out.trim()], [0, "2    version 1  old"]);
   });
 
+  it("takes a timeout that is longer than a timer's", async () => {
+    const { status, err } = await historyOn({ exists: true, responses: [eventsOf(put)] }, "1000h");
+    assert.deepEqual([status, err], [0, ""]);
+  });
+
   it("fails if the current version does not arrive", async () => {
     const { status, err } = await historyOn({ exists: true, responses: [progress] }, "2s");
     assert.match(err, /the history is incomplete: the server has sent nothing for 2s/);
@@ -139,6 +145,47 @@ describe("a listing of all keys", () => {
       const listed = await runOn(routesOf(servedCount), "ls --command-timeout=60s");
       assert.match(listed.err, /has announced more keys/);
       assert.equal(listed.status, 1);
+    }
+  });
+});
+
+describe("the keys after the last character", () => {
+  const afterText = Buffer.of(0xff, 0xfe);
+
+  /** With `rejection`, it fails a range without an end, unless that is all keys, as kine does on PostgreSQL. */
+  const routesOf = (keys: readonly Buffer[], rejection?: EtcdError) => ({
+    "KV/Range": single((call, message) => {
+      const { key: start, range_end: end, count_only } = decode("RangeRequest", message);
+      const isZero = (bound: Uint8Array) => Buffer.of(0).equals(bound);
+      if (rejection && isZero(end) && !isZero(start)) return call.fail(rejection);
+
+      const found = keys.filter((key) => key.compare(start) >= 0 && (isZero(end) || key.compare(end) < 0));
+      const kvs = count_only ? [] : found.map((key) => ({ key }));
+      call.respond(encode("RangeResponse", { header, kvs, count: BigInt(found.length) }));
+    }),
+  });
+  const rejectionOf = (code: GrpcCode) => new EtcdError(code, "invalid byte sequence");
+  const listings = (routes: Record<string, GrpcHandler>) =>
+    Promise.all(["export", "ls -w json"].map((line) => runOn(routes, `${line} --command-timeout=60s`)));
+
+  it("are listed", async () => {
+    for (const { status, out } of await listings(routesOf([key, afterText]))) {
+      assert.ok(out.includes(afterText.toString("base64")), out);
+      assert.equal(status, 0);
+    }
+  });
+
+  it("are not requested from a server that cannot read them, and has none", async () => {
+    for (const { status, err } of await listings(routesOf([key], rejectionOf(GrpcCode.unknown))))
+      assert.deepEqual([status, err], [0, ""]);
+  });
+
+  it("fail the command if that server has some, or fails in another way", async () => {
+    const withKeys = await listings(routesOf([key, afterText], rejectionOf(GrpcCode.unknown)));
+    const corrupt = await listings(routesOf([key], rejectionOf(GrpcCode.dataLoss)));
+    for (const { status, err } of [...withKeys, ...corrupt]) {
+      assert.match(err, /invalid byte sequence/);
+      assert.equal(status, 1);
     }
   });
 });
