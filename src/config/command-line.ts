@@ -42,7 +42,7 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   const own = { "config-file": "", version: false };
   const find = (name: string): GoFlag | undefined => {
     const field = fieldOfFlag(name);
-    if (field) return flag(name, options[field].kind, (value) => put(values, field, value));
+    if (field) return flag(name, options[field].kind, (value) => putFlag(values, field, value));
     const replacement = replacementOf(name);
     if (replacement) {
       return flag(name, replacement.kind, (value) => old.set(`--${name}`, { replacement, value }));
@@ -67,14 +67,16 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   return { values, old, removed, given, configFile: own["config-file"], version: own.version, help, rest };
 }
 
-/** Stores a value. The last value wins, except that feature gates and etclite's own lists accumulate. */
+/** etclite's own list flags accumulate. Their keys in a file do not, because etcd reads some of those too. */
+function putFlag(values: Map<FieldName, Plain>, field: FieldName, value: Plain): void {
+  const before = values.get(field);
+  const accumulates = options[field].isExtension && Array.isArray(before);
+  put(values, field, accumulates ? before.concat(value) : value);
+}
+
+/** Stores a value. The last value wins, except that feature gates accumulate. */
 export function put(values: Map<FieldName, Plain>, field: FieldName, value: Plain): void {
   const before = values.get(field);
-  if (options[field].isExtension && Array.isArray(before)) {
-    values.set(field, before.concat(value));
-    return;
-  }
-
   const accumulates = options[field].kind.type === "gates" && typeof before === "string";
   values.set(field, accumulates ? `${before},${value}` : value);
 }

@@ -10,6 +10,7 @@ import { type Flag, parseArgv } from "../../src/cmd/flags/flags.ts";
 import { initCommands, withSecretCommands } from "../../src/cmd/init/commands.ts";
 import { readCommandLine } from "../../src/config/command-line.ts";
 import { entries } from "../../src/config/config.ts";
+import { readYamlSettings } from "../../src/config/yaml-file.ts";
 import { etcdCommands } from "./etcd-commands.ts";
 
 /** The text flags whose value is one thing, so that the last one wins. Any other must accumulate. */
@@ -64,4 +65,12 @@ it("accumulates the server's added lists, and none of etcd's", () => {
     const { values } = readCommandLine([`--${flag}=a`, `--${flag}=b`]);
     assert.deepEqual(values.get(field), isExtension ? ["a", "b"] : ["b"], flag);
   }
+});
+
+it("lets the last spelling of a list win in a file", () => {
+  const { plain } = readYamlSettings(
+    "client-transport-security: {Allowed-CN: [a], allowed-cn: [b]}",
+    "a.yml",
+  );
+  assert.deepEqual(plain.get("clientCertAllowedCn"), ["b"]);
 });
