@@ -296,6 +296,25 @@ describe("a command that cannot connect", () => {
     }
   });
 
+  it("expects no leader of a server without a member ID", async () => {
+    const routes = new Map<string, GrpcHandler>([
+      ["/etcdserverpb.KV/Range", { kind: "single", onRequest() {} }],
+      [
+        "/etcdserverpb.Maintenance/Status",
+        { kind: "single", onRequest: (call) => call.respond(encode("StatusResponse", { header: {} })) },
+      ],
+    ]);
+    const server = await TestServer.start({ routes });
+    try {
+      const get = ["get", "a", "--endpoints", `127.0.0.1:${server.port}`, "--command-timeout=1s"];
+      const { status, err } = await ctl(get);
+      assert.equal(status, 1);
+      assert.doesNotMatch(err, /leader/);
+    } finally {
+      await server.stop();
+    }
+  });
+
   it("reports a missing leader when that prevents authentication", async () => {
     const routes = new Map<string, GrpcHandler>([
       ["/etcdserverpb.Auth/Authenticate", { kind: "single", onRequest() {} }],

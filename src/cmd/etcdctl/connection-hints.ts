@@ -241,7 +241,9 @@ async function hasLeader(options: ClientOptions, endpoint: string): Promise<bool
   });
   try {
     const limits = { timeoutMs: statusMs, signal: responded.signal, requireLeader: true };
-    return (await client.unary(status, {}, limits)).leader !== 0n;
+    const { leader, header } = await client.unary(status, {}, limits);
+    // kine is no member of a cluster, and needs no leader.
+    return leader !== 0n || header?.member_id === 0n;
   } catch {
     return rejection === undefined ? undefined : rejection.reason !== "noLeader";
   } finally {
