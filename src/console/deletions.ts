@@ -23,8 +23,8 @@ export interface TimedDeletion {
   readonly time: RevisionTime | undefined;
   /** Whether the user has made it in this tab. */
   readonly isOwn?: boolean;
-  /** The latest revision at which one of the keys was created; 0 if that is unknown. */
-  readonly lastCreated?: number;
+  /** The earliest revision at which one of the keys was created; 0 if that is unknown. */
+  readonly firstCreated?: number;
 }
 
 const onlyDeletions = { filters: [WatchCreateRequest_FilterType.NOPUT], fragment: true };
@@ -40,7 +40,7 @@ export function rememberDeletion(revisions: readonly number[]): void {
 
 /**
  * Returns the deletion that an undo selects at first, or undefined if that would be a guess. It is the user's
- * own latest action, or else one that cannot be a part of a larger action.
+ * own latest action, the only deletion, or one that has emptied the prefix after the previous one had.
  * @param absent The keys that an undo could restore.
  * @param isEmpty Whether the prefix has no keys.
  */
@@ -55,7 +55,8 @@ export function deletionToUndo(
   const [latest, previous] = [deletions.at(-1), deletions.at(-2)];
   if (previous === undefined) return latest;
 
-  const wasRefilledBetween = (latest?.lastCreated ?? 0) > previous.revision;
+  // If a key has outlived the previous deletion, the two can be steps of one action.
+  const wasRefilledBetween = (latest?.firstCreated ?? 0) > previous.revision;
   return isEmpty && wasRefilledBetween ? latest : undefined;
 }
 
@@ -174,7 +175,10 @@ async function byRevision(events: readonly PastEvent[]): Promise<TimedDeletion[]
         keys: deleted.map(({ key }) => key),
         time: times.get(revision),
         isOwn: ownStarts.has(revision),
-        lastCreated: deleted.reduce((last, { previous }) => Math.max(last, previous?.createRevision ?? 0), 0),
+        firstCreated: deleted.reduce(
+          (first, { previous }) => Math.min(first, previous?.createRevision ?? 0),
+          Number.POSITIVE_INFINITY,
+        ),
       });
     }
   }

@@ -19,6 +19,7 @@ export async function checkRepeatedUndo(suite: ConsoleSuite): Promise<void> {
   await checkEach(suite, {
     "undo: selects the user's whole action after a reload, and again after an interruption": wholeAction,
     "undo: selects none of another client's deletions, and overwrites only selected keys": foreignDeletions,
+    "undo: selects no last step of a deletion, although that has included a new key": lastStep,
     "undo: is offered to a user with a part of the keys, whose import names the others": partialAccess,
   });
   await checkEachInCluster(suite, { "undo: completes across a change of leader": leaderChange });
@@ -92,6 +93,19 @@ async function foreignDeletions({ suite, page, store, keys, open }: Scene): Prom
   await pressInDialog(page, "Restore");
   await page.getByText("Restored 3 keys.").waitFor();
   assert.equal(await keys.storedAt("app/token"), "valid");
+}
+
+async function lastStep({ page, store, open }: Scene): Promise<void> {
+  await store.put([...numbered("app/config/", 3), ...numbered("app/jobs/", 3)]);
+  await store.removePrefix("app/config/");
+  await store.put(["app/jobs/new"]);
+  await store.removePrefix("app/jobs/");
+
+  await open("keys/app/?prefix");
+  await page.getByRole("heading", { name: "app/" }).waitFor();
+  await button(page, "Undo the deletion").click();
+  await page.getByLabel("All deletions (7 keys)").waitFor();
+  assert.ok(await button(page, "Restore").isDisabled());
 }
 
 async function partialAccess(scene: Scene): Promise<void> {
