@@ -5,6 +5,7 @@ import type { Method } from "../../client/methods/method.ts";
 import type { Permission } from "../../codec/gen/plain.ts";
 import { Permission_Type } from "../../codec/gen/services.ts";
 import type { PlainInit } from "../../codec/services.ts";
+import { toBinaryKey } from "../../lib/binary-key.ts";
 import {
   effectOfDeletingRole,
   effectOfDeletingUser,
@@ -260,12 +261,7 @@ function roleRow({ name, permissions }: Role, isAuthEnabled: boolean, change: Ch
       submit: async ({ permType = "READ", key = "", isPrefix }) => {
         const range = parseRange(key, isPrefix === "true");
         const wanted = { ...range, permType: permissionTypes.indexOf(permType) as Permission_Type };
-        const perm = await permissionToStore(name, wanted);
-        await change(
-          auth.roleGrantPermission,
-          { name, perm },
-          `Granted. The role has ${permissionText(perm)}.`,
-        );
+        await grantPermission(name, wanted, change);
       },
     }),
   );
@@ -303,14 +299,17 @@ function roleRow({ name, permissions }: Role, isAuthEnabled: boolean, change: Ch
  * A grant replaces the role's permission on the same range, so read and write are combined.
  * @throws Error if `wanted` is less than the role has, and the user declines to reduce that.
  */
-async function permissionToStore(role: string, wanted: Permission): Promise<Permission> {
-  const { perm } = await call(auth.roleGet, { role });
-  const others = perm.filter((held) => isSameRange(held, wanted) && held.permType !== wanted.permType);
-  if (others.length === 0) return wanted;
+async function grantPermission(role: string, wanted: Permission, change: Change): Promise<void> {
+  const grant = (perm: Permission) =>
+    change(auth.roleGrantPermission, { name: role, perm }, `Granted. The role has ${permissionText(perm)}.`);
+
+  const { perm: held } = await call(auth.roleGet, { role });
+  const others = held.filter((one) => isSameRange(one, wanted) && one.permType !== wanted.permType);
+  if (others.length === 0) return grant(wanted);
 
   const both = { ...wanted, permType: Permission_Type.READWRITE };
   const isReduction = others.some(({ permType }) => permType === both.permType);
-  if (!isReduction) return both;
+  if (!isReduction) return grant(both);
 
   const isConfirmed = await userConfirms({
     title: `Reduce the permission on ${rangeText(wanted)}?`,
@@ -319,5 +318,10 @@ async function permissionToStore(role: string, wanted: Permission): Promise<Perm
     cancel: "Go back",
   });
   if (!isConfirmed) throw new Error(`not changed: the role keeps ${permissionText(both)}`);
-  return wanted;
+
+  // As in etcd, a grant can replace only the first permission that starts at its key. Any other would stay.
+  const { key, range_end } = wanted;
+  const sharesKey = held.filter((one) => toBinaryKey(one.key) === toBinaryKey(key)).length > 1;
+  if (sharesKey) await changeAccounts(() => call(auth.roleRevokePermission, { role, key, range_end }));
+  await grant(wanted);
 }

@@ -9,6 +9,7 @@ export async function checkSeenWrites(suite: ConsoleSuite): Promise<void> {
     "seen: a restore asks before it replaces a version that the history does not list": restoreFromHistory,
     "seen: a restore from a link to the past asks before it replaces a later version": restoreFromLink,
     "seen: a grant takes no permission away without a question": grants,
+    "seen: a reduction takes effect beside another permission on the same key": reduction,
     "seen: a revocation asks, and asks again if it would take more": revocations,
   });
   await checkEachInCluster(suite, {
@@ -81,6 +82,24 @@ async function grants(scene: Scene): Promise<void> {
   assert.deepEqual(await permissions(), [{ permType: "READWRITE", ...prefixX }]);
   await pressInDialog(page, "Reduce");
   await button(page, "Revoke write x/*").waitFor();
+}
+
+async function reduction(scene: Scene): Promise<void> {
+  const { page, open } = scene;
+  const { post, permissions } = accountsOf(scene);
+  const singleKey = { permType: "WRITE", key: prefixX.key };
+  await post("role/add", { name: "app" });
+  await post("role/grant", { name: "app", perm: singleKey });
+  await post("role/grant", { name: "app", perm: { permType: "READWRITE", ...prefixX } });
+  await open("users");
+
+  await button(page, "Grant").click();
+  await page.getByLabel("Key or prefix").fill("x/");
+  await pressInDialog(page, "Grant");
+  await pressInDialog(page, "Reduce");
+  await page.getByText("The role has read x/*.").waitFor();
+  // JSON omits the type READ, which is 0.
+  assert.deepEqual(await permissions(), [singleKey, prefixX]);
 }
 
 async function revocations(scene: Scene): Promise<void> {
