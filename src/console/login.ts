@@ -22,11 +22,14 @@ export async function promptForLogin(isRequired: boolean): Promise<void> {
   /** The error of an attempt that an obstacle has caused. It ends with that obstacle. */
   const failure = h("p", { class: "problem", role: "alert" });
 
+  const showObstacle = async () => {
+    const content = await findObstacle();
+    patch(obstacle, content);
+    if (content.length === 0) patch(failure);
+  };
   const follow = async (visible: AbortSignal) => {
     while (!visible.aborted) {
-      const content = await findObstacle();
-      patch(obstacle, content);
-      if (content.length === 0) patch(failure);
+      await showObstacle();
       await pause(pollIntervalMs, visible);
     }
   };
@@ -44,8 +47,12 @@ export async function promptForLogin(isRequired: boolean): Promise<void> {
     mandatory: isRequired,
     signal: done.signal,
     submit: ({ name = "", password = "" }) =>
-      logIn(name, password).catch((error: unknown) => {
+      logIn(name, password).catch(async (error: unknown) => {
         if (hasReason(error, "authNotEnabled")) return;
+        if (hasReason(error, "authFailed")) throw error;
+
+        // The attempt can be the first sign of an obstacle.
+        await showObstacle();
         if (!obstacle.hasChildNodes()) throw error;
 
         patch(failure, errorText(error));

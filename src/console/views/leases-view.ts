@@ -36,10 +36,18 @@ class LeasesView implements View {
   readonly #rows = new Map<bigint, LeaseRow>();
   readonly #left = new AbortController();
   #wanted = pageLeases;
+  /** The number of leases at the latest listing, including those without a row. */
+  #count = 0;
   #listedAt = Number.NEGATIVE_INFINITY;
   readonly #tick = setInterval(() => {
     for (const row of this.#rows.values()) row.showTimeLeft();
   }, tickMs);
+  /** Whether the member had a leader at the latest listing. */
+  #hadLeader = true;
+  /** The text of an empty list follows the poll. A list with rows may be too long for that. */
+  readonly #unlisten = cluster.listen(() => {
+    if (this.#count === 0 || this.#hadLeader !== cluster.hasLeader) this.#listSoon();
+  });
 
   readonly #permissions: readonly Permission[] | undefined;
 
@@ -66,6 +74,7 @@ class LeasesView implements View {
   leave(): void {
     this.#left.abort();
     clearInterval(this.#tick);
+    this.#unlisten();
   }
 
   #reload(): void {
@@ -95,6 +104,8 @@ class LeasesView implements View {
   async #list(): Promise<void> {
     this.#listedAt = performance.now();
     const ids = new Set((await call(leaseLeases, {}, { isLocal: true })).leases.map(({ ID }) => ID));
+    this.#count = ids.size;
+    this.#hadLeader = cluster.hasLeader;
     // Only the leader knows the remaining TTLs.
     const listed = cluster.hasLeader ? ids : new Set<bigint>();
 

@@ -9,7 +9,7 @@ import { errorText } from "../error-text.ts";
 import { keyText } from "../key-texts.ts";
 import { type KeysTarget, keysPath, parseKeysPath } from "../keys-link.ts";
 import { whileVisible } from "../live.ts";
-import { type Permission, watch } from "../store.ts";
+import { covers, mayAccess, type Permission, rangesIn, watch } from "../store.ts";
 import type { View, ViewFactory } from "../view.ts";
 import { EventRows, eventColumns, rowsMax } from "./event-rows.ts";
 
@@ -19,6 +19,7 @@ export const watchView: ViewFactory = ({ permissions, visit, sessionEnded }) => 
   const view = views.get(visit) ?? new WatchView(permissions);
   views.set(visit, view);
   view.sessionEnded = sessionEnded;
+  view.dropEndedDenial(permissions);
   return view;
 };
 
@@ -45,6 +46,8 @@ class WatchView implements View {
   readonly #omitted = h("p", { class: "stale" });
   readonly #rows = new EventRows();
   #started: Started | undefined;
+  /** The target of the watch whose denial is shown. */
+  #denied: KeysTarget | undefined;
   #stream: AbortController | undefined;
   #seen = 0;
   #hasGap = false;
@@ -91,6 +94,17 @@ class WatchView implements View {
 
   leave(): void {}
 
+  /** Removes the message about a denied watch if `permissions` allow that watch. */
+  dropEndedDenial(permissions: readonly Permission[] | undefined): void {
+    if (this.#denied === undefined) return;
+
+    const { key, isPrefix } = this.#denied;
+    const mayRead = isPrefix
+      ? covers(rangesIn(key, permissions, "mayRead"), key)
+      : mayAccess(permissions, key, "mayRead");
+    if (mayRead) this.#state.textContent = "Not watching.";
+  }
+
   get #typedTarget(): KeysTarget {
     const key = parseKey(this.#prefix.value);
     return { key, isPrefix: key === "" || !this.#exact.checked, revision: Number(this.#from.value) };
@@ -105,6 +119,7 @@ class WatchView implements View {
 
   #start(target: KeysTarget): void {
     this.#started = { target, next: target.revision };
+    this.#denied = undefined;
     this.#prefix.value = keyText(target.key);
     this.#exact.checked = !target.isPrefix;
     this.#from.value = target.revision > 0 ? String(target.revision) : "";
@@ -154,6 +169,7 @@ class WatchView implements View {
   #onError(error: unknown, started: Started): void {
     if (hasReason(error, "permissionDenied")) {
       this.#stop();
+      this.#denied = started.target;
       this.#state.textContent = "Permission denied. Watch a prefix that one of your roles may read.";
       return;
     }

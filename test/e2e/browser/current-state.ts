@@ -21,11 +21,14 @@ export async function checkCurrentState(suite: ConsoleSuite): Promise<void> {
   await checkEach(suite, {
     "current: the page follows the user's permissions, and the list of users": permissions,
     "current: a quiet watch has no gap after a compaction": quietWatch,
+    "current: the denial of a watch ends when the user gains the permission": deniedWatch,
     "current: a read that an outage has failed is repeated after it": outage,
     "current: Back shows no key of the previous user": backButton,
   });
   await checkEachInCluster(suite, {
     "current: the login follows the leader and its own member, and links to the others": loginObstacles,
+    "current: a login's error ends with an obstacle that the page had not noticed": unnoticedObstacle,
+    "current: the list of leases follows the leader, and shows a first lease": leaseList,
     "current: the removal of an unstarted learner leaves healthy members, and no start command": learner,
   });
 }
@@ -91,6 +94,38 @@ async function quietWatch({ server, page, keys, open }: Scene): Promise<void> {
   await setVisible(page, true);
   await page.getByText("Watching: 2 events").waitFor();
   assert.equal(await page.getByText("This watch has a gap.").count(), 0);
+}
+
+async function deniedWatch(scene: Scene): Promise<void> {
+  const { page, open } = scene;
+  const post = await secure(scene);
+  await button(page, "Log out").click();
+  await logIn(page, "other", "secret");
+  await button(page, "Log out").waitFor();
+  await open("watch/secret/?prefix");
+  await page.getByText("Watching: 0 events").waitFor();
+
+  await post("auth/user/revoke", { name: "other", role: "root" });
+  await page.getByText("Permission denied.").waitFor();
+  await page.getByRole("link", { name: "Users" }).waitFor(gone);
+  await post("auth/user/grant", { user: "other", role: "root" });
+  await page.getByText("Not watching.").waitFor();
+}
+
+async function leaseList({ cluster, page }: ClusterScene): Promise<void> {
+  const [first, ...others] = cluster.members;
+  // With this clock, the interval of the list never ends.
+  await page.evaluate("void (performance.now = () => 0)");
+  await page.getByRole("link", { name: "Leases" }).click();
+  await page.getByText("There are no leases.").waitFor();
+  await postJson(first!.clientPort, "/v3/lease/grant", { ID: "7", TTL: "600" });
+  await page.getByText("0000000000000007").waitFor();
+
+  await Promise.all(others.map((member) => member.kill()));
+  await page.getByText("Listing them requires a leader.").waitFor();
+  await cluster.startMember(others[0]!);
+  await cluster.waitForLeader();
+  await page.getByText("0000000000000007").waitFor();
 }
 
 async function outage({ page, keys }: Scene): Promise<void> {
@@ -190,4 +225,24 @@ async function loginObstacles({ suite, cluster, page }: ClusterScene): Promise<v
   await cluster.startMember(first!);
   await login.waitFor();
   await page.getByText("No response from").waitFor(gone);
+}
+
+async function unnoticedObstacle({ cluster, page }: ClusterScene): Promise<void> {
+  const [first, ...others] = cluster.members;
+  await createRootUser(first!.clientPort);
+  await postJson(first!.clientPort, "/v3/auth/enable", {});
+  const login = page.getByRole("dialog", { name: "Log in" });
+  await login.waitFor();
+
+  // A hidden page does not look for obstacles.
+  await setVisible(page, false);
+  await Promise.all(others.map((member) => member.kill()));
+  await logIn(page, "root", "secret");
+  const error = login.getByRole("alert").filter({ hasText: /./ });
+  await error.waitFor();
+
+  await setVisible(page, true);
+  await cluster.startMember(others[0]!);
+  await cluster.waitForLeader();
+  await error.waitFor(gone);
 }
