@@ -179,9 +179,10 @@ describe("overdue work", () => {
         ...Array.from({ length: 2000 }, (_, at) => `backlog/${at}`),
         ...calls.map(({ key }) => key),
       ];
-      for (let at = 0; at < keys.length; at += 500)
+      // A slow host cannot complete many more puts within a request's timeout.
+      for (let at = 0; at < keys.length; at += 50)
         await Promise.all(
-          keys.slice(at, at + 500).map((key) => client.kv.put(key, "token", { ttlSeconds: 600 })),
+          keys.slice(at, at + 50).map((key) => client.kv.put(key, "token", { ttlSeconds: 600 })),
         );
     }
     async function assertGone(members: Etcd[]) {
