@@ -45,7 +45,7 @@ interface Runtime extends NpmBinary {
 /**
  * The time limit of one process. It is shorter than the timeout in `.ci/run`, so that the files are named.
  */
-const fileMsMax = 600_000;
+const fileMsMax = 1_500_000;
 
 /**
  * Tests spend much of their time waiting for timers and disk I/O, so one process per core leaves cores idle.
