@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { networkInterfaces } from "node:os";
 import { after, describe, it } from "node:test";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { freePort } from "../../../../test/framework/ports.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
 import {
@@ -78,6 +80,34 @@ describe("TcpProxy", () => {
     const proxy = await proxyTo([endpoint(port)]);
     const text = "x".repeat(300_000);
     assert.equal(await exchange(proxy.port, text), `a:${text}`);
+  });
+
+  it("stops a sender while nothing is read, and keeps the order of its bytes", {
+    timeout: 60_000,
+  }, async () => {
+    const { port } = await namedEcho("");
+    const proxy = await proxyTo([endpoint(port)]);
+    const socket = connect({ port: proxy.port, host: "127.0.0.1" }).pause();
+    const sent = createHash("sha1");
+    const chunksMax = 1000;
+
+    // An event loop with nothing to forward for so many iterations has filled every buffer on the way.
+    let chunks = 0;
+    for (let idle = 0; idle < 100 && chunks < chunksMax; idle++) {
+      await nextIteration();
+      if (socket.connecting) idle = 0;
+      if (socket.connecting || socket.writableNeedDrain) continue;
+
+      const chunk = Buffer.alloc(300_000, `${chunks++},`);
+      sent.update(chunk);
+      socket.write(chunk);
+      idle = 0;
+    }
+    assert.ok(chunks < chunksMax);
+
+    const received = createHash("sha1");
+    for await (const chunk of socket.end()) received.update(chunk);
+    assert.equal(received.digest("hex"), sent.digest("hex"));
   });
 
   it("closes the upstream connection if the client's closes during the dial", async () => {

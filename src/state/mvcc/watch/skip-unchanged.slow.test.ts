@@ -4,6 +4,7 @@ import { jumpRevisions } from "../../../lib/ids.ts";
 import { finish } from "../../../lib/steps.ts";
 import { Prng } from "../../../lib/testing/prng.ts";
 import { BackendCorruptError } from "../../../storage/backend/errors.ts";
+import { bumpedTo } from "../../snapshot/file-rows.ts";
 import { MvccStore } from "../store.ts";
 import { backendsUnderTest } from "../testing/backends.ts";
 import { deliverAll, RecordingSink } from "../testing/recording-sink.ts";
@@ -138,16 +139,15 @@ for (const name of ["memory", "sqlite"]) {
       assert.deepEqual(test.replay([["key", 1]]), [["failed"]]);
     });
 
-    it("are canceled if they start within a revision jump", async (context) => {
+    it("are canceled if they start within the earlier of two revision jumps", async (context) => {
       const test = await setUp(context, createBackend);
       const end = jumpRevisions + 1000;
-      const row = { sub: 0, version: 1, lease: 0n, value: bytes("") };
-      const versions = [
-        { ...row, key: "key", modRevision: 2, createRevision: 2 },
-        { ...row, key: "", modRevision: end, createRevision: end },
-      ];
-      const position = { appliedIndex: 1, appliedTerm: term, revision: end, compactRevision: 0 };
-      await test.backend.write({ ...position, versions, meta: [] });
+      test.put("key");
+      await test.flush();
+      for (const revision of [end, end + jumpRevisions]) {
+        const position = { ...test.backend.position, appliedIndex: revision, revision };
+        await test.backend.write({ ...position, versions: [bumpedTo(revision)], meta: [], isImport: true });
+      }
 
       const hub = new WatchHub(new MvccStore({ backend: test.backend, leases: { has: () => true } }));
       const sink = new RecordingSink();
