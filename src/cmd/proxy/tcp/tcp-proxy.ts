@@ -4,7 +4,6 @@ import { formatGoDuration } from "../../../lib/go-duration.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { limitDelay } from "../../../lib/sleep.ts";
 import { dialHost, withDialLimits } from "../../../runtime/net/dial-host.ts";
-import { useDirectIo } from "../../../runtime/net/socket-internals.ts";
 import { enableKeepAlive } from "../../../runtime/net/tcp-options.ts";
 import { openFilesMax } from "../../../runtime/process/process-stats.ts";
 import { connectionsMaxFor } from "../../../transport/admission/admission.ts";
@@ -74,8 +73,6 @@ export class TcpProxy {
       client.destroy();
       return;
     }
-    useDirectIo(client);
-    useDirectIo(remote);
     pipe(client, remote);
     pipe(remote, client);
     client.resume();
