@@ -1,6 +1,6 @@
 /** Compares the servers on application workloads. */
 import { type Column, compare, describeSettings } from "./comparison.ts";
-import type { Context, Subject } from "./context.ts";
+import { type Context, type Subject, withOptions } from "./context.ts";
 import { type Measurement, measure, shapes } from "./deployment.ts";
 
 /** The workloads of `load application` that both servers support. */
@@ -41,6 +41,23 @@ export function applications(context: Context): Promise<void> {
     measure: (subject: Subject, workload: string) => measure(context, subject, shape, workload),
   }));
   return compare(context, comparisons);
+}
+
+/** The workloads whose cost depends most on the size of their values, which are otherwise 256 bytes. */
+export function largerValues(context: Context): Promise<void> {
+  const scaled = withOptions(context, { valueScale: 6 * context.applications.valueScale });
+  return compare(scaled, [
+    {
+      title: `Larger values: ${shapes.cluster.title}`,
+      settings: describeRun(scaled),
+      workloads: ["bulk-load", "watch-replay"],
+      columns: [
+        { ...cpu, meanGoal: undefined },
+        { ...throughput, meanGoal: undefined },
+      ],
+      measure: (subject: Subject, workload: string) => measure(scaled, subject, shapes.cluster, workload),
+    },
+  ]);
 }
 
 function describeRun(context: Context): string {

@@ -9,8 +9,10 @@ import { projectWith } from "../test/framework/npm-package.ts";
 import { commonOptions, scratchDir, serverBinary } from "../test/framework/scratch.ts";
 import { etcd3Installation, tool } from "../test/framework/tools.ts";
 import { ctlLines } from "./commands/ctl-lines.ts";
+import { grpcLines } from "./commands/grpc-lines.ts";
 import { clientLines, serverLines } from "./commands/interface-lines.ts";
-import { keysPerLevel, type Line, openSite, type Site } from "./commands/site.ts";
+import { libraryLines } from "./commands/library-lines.ts";
+import { keysPerLevel, type Line, openSite, type Site, type Size } from "./commands/site.ts";
 import { stopWithFiles, utlLines } from "./commands/utl-lines.ts";
 import { compare } from "./comparison.ts";
 import type { Subject } from "./context.ts";
@@ -21,6 +23,7 @@ const { values: options } = parseArgs({
     server: commonOptions.server,
     dir: commonOptions.dir,
     keys: { type: "string", default: "50000" },
+    "value-bytes": { type: "string", default: "1500" },
     rounds: { type: "string", default: "5" },
     only: { type: "string", default: "" },
   },
@@ -37,7 +40,7 @@ interface Table {
   readonly lines: Readonly<Record<string, Line>>;
   /** What the lines run, for etclite and for etcd. */
   readonly executables: readonly [readonly string[], readonly string[]];
-  readonly prepare?: (site: Site) => Promise<void>;
+  readonly prepare?: (site: Site) => Promise<unknown>;
 }
 
 const tables: readonly Table[] = [
@@ -56,6 +59,13 @@ const tables: readonly Table[] = [
     prepare: stopWithFiles,
   },
   { title: "The server's interfaces", lines: serverLines, executables: [[], []] },
+  { title: "gRPC", lines: grpcLines, executables: [[], []] },
+  {
+    title: "The library",
+    lines: libraryLines,
+    executables: [[project], [await etcd3Installation()]],
+    prepare: ({ server }) => server.stop(),
+  },
   {
     title: "The TypeScript client",
     lines: clientLines,
@@ -68,7 +78,8 @@ const results = new Results(etcd.name);
 const rounds = Number(options.rounds);
 
 /** Each table has servers of its own, because its lines change the keys. */
-async function measureTable({ title, lines, executables, prepare }: Table, keys: number): Promise<void> {
+async function measureTable({ title, lines, executables, prepare }: Table, size: Size): Promise<void> {
+  const { keys, valueBytes } = size;
   const isSelected = (name: string): boolean => new RegExp(options.only).test(`${title} ${name}`);
   const fitsStore = (name: string): boolean => keys === keysPerLevel || lines[name]!.isFixed === undefined;
   const workloads = Object.keys(lines).filter((name) => isSelected(name) && fitsStore(name));
@@ -85,12 +96,12 @@ async function measureTable({ title, lines, executables, prepare }: Table, keys:
 
   try {
     for (const subject of [etcd, etclite]) {
-      sites.set(subject, await openSite(subject, join(scratch, subject.name), keys));
+      sites.set(subject, await openSite(subject, join(scratch, subject.name), size));
       await prepare?.(sites.get(subject)!);
     }
     await compare({ subjects: [etcd, etclite], results, rounds }, [
       {
-        title: `${title}, ${keys} keys`,
+        title: `${title}, ${keys} keys of ${valueBytes} bytes`,
         settings: `Rounds: ${rounds}.`,
         workloads,
         columns: [{ field: "cpuMs", title: "CPU time", unit: "ms", digits: 1, hasSpread: true }],
@@ -105,9 +116,14 @@ async function measureTable({ title, lines, executables, prepare }: Table, keys:
   }
 }
 
+const sizes: readonly Size[] = [
+  { keys: keysPerLevel, valueBytes: 256 },
+  { keys: Number(options.keys), valueBytes: 256 },
+  { keys: Number(options.keys) / 5, valueBytes: Number(options["value-bytes"]) },
+];
+
 try {
-  for (const table of tables)
-    for (const keys of [keysPerLevel, Number(options.keys)]) await measureTable(table, keys);
+  for (const table of tables) for (const size of sizes) await measureTable(table, size);
 } finally {
   console.log(`\n${results.markdown()}`);
 }

@@ -11,7 +11,6 @@ import { type Context, mebibytes, orderForRound, type Subject, sleep, withServer
 import type { Metric } from "./results.ts";
 
 const comparedKeys = 100_000;
-const valueBytes = 256;
 const putsPerTxn = 128;
 /** The server's CPU time includes what it defers, such as writing its database. */
 const settleMs = 2_000;
@@ -32,7 +31,8 @@ const metrics = {
 const keyOf = (index: number): string => `/bench/${String(index).padStart(8, "0")}`;
 
 /** Writes the keys as an export, and with `hasTxns` also as inputs of `etcdctl txn`. */
-function writeInputs(dir: string, count: number, hasTxns: boolean): void {
+function writeInputs({ applications }: Context, dir: string, count: number, hasTxns: boolean): void {
+  const valueBytes = 2 * Math.ceil(128 * applications.valueScale);
   const random = new Random(1);
   const file = join(dir, "keys.json");
   mkdirSync(dir, { recursive: true });
@@ -113,7 +113,7 @@ async function measure(context: Context, subject: Subject, dir: string, count: n
 
 /** Measures the commands alone, on the large store. */
 async function measureMemory(context: Context, subject: Subject, dir: string): Promise<void> {
-  writeInputs(dir, context.keys, false);
+  writeInputs(context, dir, context.keys, false);
   const file = join(dir, "keys.json");
 
   await withServer(context, subject, async ({ url }) => {
@@ -137,7 +137,7 @@ export async function provisioning(context: Context, selected: ReadonlySet<strin
   try {
     if (selected.has("import-cpu")) {
       const count = Math.ceil(comparedKeys * context.scale);
-      writeInputs(dir, count, true);
+      writeInputs(context, dir, count, true);
       for (let round = 0; round < context.rounds; round++) {
         for (const subject of orderForRound(context, round)) await measure(context, subject, dir, count);
       }

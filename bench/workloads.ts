@@ -3,7 +3,7 @@
  */
 import { abuse } from "./abuse.ts";
 import { aging } from "./aging.ts";
-import { applications } from "./applications.ts";
+import { applications, largerValues } from "./applications.ts";
 import { failover } from "./cluster/failover.ts";
 import { cold } from "./cold.ts";
 import type { Context } from "./context.ts";
@@ -36,6 +36,7 @@ export const publishedNames = [
   "jit",
   "cold",
   "applications",
+  "larger-values",
   "footprint",
   "growth",
   "slow-disk",
@@ -63,6 +64,7 @@ export const workloads: readonly Workload[] = [
   { names: ["jit"], run: kubernetesOnJit },
   { names: ["cold"], run: cold },
   { names: ["applications"], run: applications },
+  { names: ["larger-values"], run: largerValues },
   { names: ["footprint"], run: footprint },
   { names: ["growth"], run: growth },
   { names: ["slow-disk"], run: slowDisk },

@@ -1,5 +1,6 @@
 /** A line for each command of `ctl`. */
 import { writeFileSync } from "node:fs";
+import { mustExec } from "../../test/framework/exec.ts";
 import {
   cpuMsOf,
   cpuMsUntil,
@@ -78,6 +79,14 @@ async function deleteTenth({ server, keys }: Site): Promise<string> {
   return "del --prefix --prev-kv /deleted/";
 }
 
+/** Only etclite's side runs it. */
+async function importUnchanged(site: Site): Promise<string> {
+  const path = `${newPath(site)}.json`;
+  const script = '"$0" ctl --endpoints="$1" export /text/ >"$2"';
+  await mustExec("bash", ["-c", script, site.subject.binary, site.server.url, path]);
+  return `import ${path}`;
+}
+
 function importOneKey(site: Site): string {
   const path = `${newPath(site)}.json`;
   writeFileSync(path, JSON.stringify([{ key: "/written", value: newName() }]));
@@ -114,10 +123,12 @@ export const ctlLines: Readonly<Record<string, Line>> = {
   "ls --recursive": added("ls --recursive /text/", "get --prefix --keys-only /text/"),
   "ls --size": added("ls --size /text/", "get --prefix /text/"),
   "history --limit 10": added("history /few --limit 10", "get /few"),
+  "history, one version": added("history /text/0/0", "get /text/0/0"),
   "history, many versions": added("history /many", ({ keys }) => `get --prefix /text/ --limit ${keys / 10}`),
   diff: added("diff 1 --prefix /text/", "get --prefix /text/"),
   export: added("export /text/", "get --prefix /text/ -w json"),
   import: { ...added(importOneKey, "put /written value"), isFixed: true },
+  "import, unchanged": added(importUnchanged, "get --prefix /text/ -w json"),
   edit: { ...added("edit /few", "get /few"), isFixed: true },
   status: { ...added("status", "endpoint status --cluster"), isFixed: true },
   top: { ...added("top --count 1", "endpoint status --cluster"), isFixed: true },

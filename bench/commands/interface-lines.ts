@@ -82,7 +82,7 @@ export const serverLines: Readonly<Record<string, Line>> = {
 };
 
 const ourClient = 'const client = await (await import("etclite/client")).connect({ endpoints: [url] });';
-const peerClient = `const grpcOptions = { "grpc.max_receive_message_length": -1 };
+export const peerClient = `const grpcOptions = { "grpc.max_receive_message_length": -1 };
 const client = new (await import("etcd3")).Etcd3({ hosts: url, grpcOptions });`;
 
 /** Runs a script on Node, in the project that `executable` names, and counts that process. */
@@ -98,6 +98,20 @@ function clientLine(measure: string, peer: string, times: number): Line {
   return { measure: inNode(ourClient, measure, times), peer: inNode(peerClient, peer, times) };
 }
 
+/** Pages of the size that `scan` reads. */
+const peerScan = `(async () => {
+  const all = [];
+  for (let key = Buffer.from("/text/"), more = true; more; ) {
+    const page = await client.kv.range({ key, range_end: Buffer.from("/text0"), limit: 1000 });
+    for (const kv of page.kvs) all.push([kv.key.toString(), kv.value.toString()]);
+    key = Buffer.concat([page.kvs.at(-1).key, Buffer.of(0)]);
+    more = page.more;
+  }
+})()`;
+const peerView = `client.getAll().prefix("/text/").strings()
+  .then(() => client.watch().prefix("/text/").create())
+  .then((watcher) => watcher.cancel())`;
+
 export const clientLines: Readonly<Record<string, Line>> = {
   gets: { ...clientLine('client.kv.get("/few")', 'client.get("/few")', calls), isFixed: true },
   puts: {
@@ -105,4 +119,6 @@ export const clientLines: Readonly<Record<string, Line>> = {
     isFixed: true,
   },
   list: clientLine('client.kv.list("/text/")', 'client.getAll().prefix("/text/").strings()', 1),
+  scan: clientLine('Array.fromAsync(client.kv.scan("/text/"))', peerScan, 1),
+  view: clientLine('client.view("/text/").then((view) => view.list())', peerView, 1),
 };

@@ -16,7 +16,11 @@ export interface Site {
   readonly dir: string;
   /** The number of keys below `/text/`. */
   readonly keys: number;
+  /** The size of each of their values. */
+  readonly valueBytes: number;
 }
+
+export type Size = Pick<Site, "keys" | "valueBytes">;
 
 export const keysPerLevel = 100;
 
@@ -24,17 +28,17 @@ export const keysPerLevel = 100;
  * Starts a server with `keys` text values below `/text/`, a fiftieth as many binary values of 5 kB below
  * `/binary/`, a tenth as many versions of `/many`, and ten versions of `/few`.
  */
-export async function openSite(subject: Subject, dir: string, keys: number): Promise<Site> {
+export async function openSite(subject: Subject, dir: string, { keys, valueBytes }: Size): Promise<Site> {
   const server = await ServerProcess.ready({ binary: subject.binary, dir, flags: ["--unsafe-no-fsync"] });
   const random = new Random(1);
-  const text = (): string => Buffer.from(random.bytes(128)).toString("hex");
+  const text = (): string => Buffer.from(random.bytes(valueBytes / 2)).toString("hex");
   const levels = Math.ceil(keys / keysPerLevel);
 
   await putAll(server, keys, (at) => [`/text/${at % levels}/${at}`, text()]);
   await putAll(server, keys / 50, (at) => [`/binary/${at}`, random.bytes(5000)]);
   await putAll(server, keys / 10, () => ["/many", text()]);
   await putAll(server, 10, () => ["/few", text()]);
-  return { subject, server, dir, keys };
+  return { subject, server, dir, keys, valueBytes };
 }
 
 export async function putAll(
