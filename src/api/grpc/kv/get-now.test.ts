@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { startTestServer } from "../../../../test/framework/test-server.ts";
 import { EtcdError } from "../../../codec/errors/etcd-error.ts";
 import { errors } from "../../../codec/errors/table.ts";
 import { fromBinary, toBinary } from "../../../codec/messages.ts";
@@ -10,6 +9,7 @@ import { joinParts, LocalCall } from "../../../transport/local/local-call.ts";
 import { delayRoutes } from "../delay-routes.ts";
 import { HealthStatus } from "../health/health-status.ts";
 import { createRoutes } from "../services.ts";
+import { startHeldServer } from "../testing/held-server.ts";
 import { traceRoutes } from "../trace-routes.ts";
 import { putMethod } from "./put.ts";
 import { rangeMethod } from "./range.ts";
@@ -34,9 +34,9 @@ function viewOf(target, overrides, onRead = (_path) => {}, prefix = "") {
 }
 
 async function setUp(context, { overrides = {}, routeOptions = {}, wrap = (routes) => routes } = {}) {
-  const test = await startTestServer({});
+  // Always on Raft: a member of a shared log cannot confirm a read at once.
+  const test = await startHeldServer();
   context.after(() => test.server.stop());
-  await test.pass(200);
 
   const send = async (routes, path, message) => {
     let outcome = "waits";
