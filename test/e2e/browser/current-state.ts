@@ -243,6 +243,5 @@ async function unnoticedObstacle({ cluster, page }: ClusterScene): Promise<void>
 
   await setVisible(page, true);
   await cluster.startMember(others[0]!);
-  await cluster.waitForLeader();
   await error.waitFor(gone);
 }
