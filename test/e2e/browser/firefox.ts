@@ -58,6 +58,7 @@ async function mainJobs(tab: Tab, server: ServerProcess): Promise<void> {
   await tab.click("button", "Delete");
   await tab.click("[name=save]");
   await tab.click("dialog button", "Delete");
+  await tab.waitFor(".notices", "Deleted 2 keys.");
   await tab.click("button", "Undo the deletion");
   await tab.click("dialog button", "Restore");
   await tab.waitFor(".notices", "Restored 2 keys.");
@@ -72,5 +73,5 @@ async function mainJobs(tab: Tab, server: ServerProcess): Promise<void> {
   await tab.click("dialog button", "Log in");
   await tab.click("button", "Log out");
   await tab.waitFor("dialog", "Log in");
-  assert.equal(await tab.textOf("main"), "");
+  assert.equal(await tab.textOf("main"), "You are not logged in.");
 }
