@@ -8,10 +8,4 @@ const bun = (globalThis as { Bun?: { hash: { crc32: Crc32 } } }).Bun;
  * Returns the unsigned checksum of `data`, which is encoded as UTF-8 if it is a string. `previous` is the
  * unsigned checksum of the preceding bytes.
  */
-export const crc32: Crc32 = bun?.hash.crc32 ?? nodeCrc32();
-
-function nodeCrc32(): Crc32 {
-  const zlib = process.getBuiltinModule("node:zlib");
-  // On Node 22, an empty blob from SQLite has a null pointer, for which zlib returns 0 instead of `previous`.
-  return (data, previous = 0) => (data.length === 0 ? previous : zlib.crc32(data, previous));
-}
+export const crc32: Crc32 = bun?.hash.crc32 ?? process.getBuiltinModule("node:zlib").crc32;

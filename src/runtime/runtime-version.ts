@@ -1,13 +1,10 @@
 /**
  * The oldest supported runtimes, which `engines` in package.json repeats. src/cmd/npm/etclite.cjs makes the
- * same check for the npm package's command, in syntax that any version can parse.
+ * same check for the npm package's command, before it loads any module.
  */
 
-/**
- * `npm run suite -- runtimes --oldest` runs the tests on these. Before Bun 1.4.4, a SQLite connection keeps
- * returning old data after an interrupted iteration. Deno 2.8 does not report the end of a paused TLS stream.
- */
-export const oldestVersions = { bun: "1.4.4", deno: "2.9", node: "22.18" } as const;
+/** Earlier versions of Node and Deno do not report the unit of a disk's free space. */
+export const oldestVersions = { bun: "1.5", deno: "2.9.10", node: "26.1" } as const;
 const titles = { bun: "Bun", deno: "Deno", node: "Node" } as const;
 
 /** Returns a number that sorts like the version. A suffix such as "-canary.1" is ignored. */

@@ -19,7 +19,7 @@ export interface NpmBinary {
 }
 
 export const bun: NpmBinary = { name: "bun", version: manifest.devDependencies.bun };
-export const deno: NpmBinary = { name: "deno", version: "2.9.10" };
+export const deno: NpmBinary = { name: "deno", version: "2.9.11" };
 export const node: NpmBinary = { name: "node", version: "26.15.1" };
 export const betterSqlite3: NpmBinary = { name: "better-sqlite3", version: "13.3.0" };
 export const verdaccio: NpmBinary = { name: "verdaccio", version: "6.10.4" };

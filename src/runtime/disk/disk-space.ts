@@ -24,7 +24,7 @@ type BlockCounts = Pick<StatsFs, "type" | "bavail" | "bfree" | "blocks" | "bsize
 
 /**
  * The counts are in units of `frsize`. `bsize` is the preferred size of a transfer, which is 256 times as
- * much on virtiofs. It is used only where the runtime omits `frsize`, as Node 22 does.
+ * much on virtiofs. It is used only where the system reports no `frsize`.
  * @see statvfs(3).
  */
 export function spaceOf(counts: BlockCounts, isRoot = isHostRoot): DiskSpace | undefined {

@@ -1,5 +1,5 @@
 /**
- * The node:sqlite driver, available in Node 22.13 and newer, Deno and Bun.
+ * The node:sqlite driver, available in Node, Deno and Bun.
  *
  * Deno's `iterate` treats an SQLite error (such as a corrupt page) as the end of the rows, so on Deno all
  * rows are fetched at once.
@@ -13,12 +13,7 @@ import {
 } from "./sqlite.ts";
 
 export async function openDriver(): Promise<SqliteDriver> {
-  const { DatabaseSync } = withoutWarning(() => process.getBuiltinModule("node:sqlite"));
-  const probe = new DatabaseSync(":memory:");
-  const empty = probe.prepare("SELECT x'' AS value").get()!["value"]!;
-  const bindsEmptyAsNull = probe.prepare("SELECT ? AS value").get(empty)!["value"] === null;
-  probe.close();
-
+  const { DatabaseSync } = process.getBuiltinModule("node:sqlite");
   const canBeExclusive = process.platform === "linux" && acceptsUris();
   return {
     name: "node:sqlite",
@@ -31,7 +26,6 @@ export async function openDriver(): Promise<SqliteDriver> {
         prepare: <Row>(sql: string) => {
           const statement = db.prepare(sql) as unknown as SqliteStatement<Row>;
           if ("Deno" in globalThis) statement.iterate = statement.all;
-          if (bindsEmptyAsNull) fixEmptyBlobs(statement);
           return statement;
         },
         close: () => db.close(),
@@ -53,30 +47,4 @@ function acceptsUris(): boolean {
     const { state, partial } = Deno.permissions.querySync({ name });
     return state === "granted" && !partial;
   });
-}
-
-const emptyBlob = new Uint8Array(new ArrayBuffer(1), 0, 0);
-
-/**
- * On Node 22, an empty array may have a null pointer, which SQLite binds as NULL. Replaces such parameters.
- */
-function fixEmptyBlobs(statement: SqliteStatement<unknown>): void {
-  for (const name of ["get", "all", "iterate", "run"] as const) {
-    const method = statement[name].bind(statement);
-    statement[name] = (...parameters) =>
-      method(
-        ...parameters.map((each) => (each instanceof Uint8Array && each.length === 0 ? emptyBlob : each)),
-      ) as never;
-  }
-}
-
-/** Suppresses Node 22's warning that node:sqlite is experimental, which operators cannot act on. */
-function withoutWarning<T>(load: () => T): T {
-  const { emitWarning } = process;
-  process.emitWarning = () => {};
-  try {
-    return load();
-  } finally {
-    process.emitWarning = emitWarning;
-  }
 }

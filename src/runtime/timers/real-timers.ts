@@ -19,15 +19,11 @@ function unfaked<Name extends keyof Globals>(name: Name): Globals[Name] {
 /** node:test binds private methods, and keeps the originals to itself. It replaces node:timers too. */
 const isNodeMock = ({ name }: { name: string }): boolean => name.startsWith("bound #");
 
-/** Bun 1.4's test runner stops the real functions too. `Reflect` keeps bundlers from inlining this. */
-const mayBeStopped =
-  process.versions["bun"]?.startsWith("1.4.") && Reflect.get(process.env, "NODE_ENV") === "test";
-
 function realTimer<Name extends TimerName>(name: Name): Globals[Name] {
   const timer = unfaked(name) ?? timers[name];
-  if (mayBeStopped || isNodeMock(timer)) return spareTimers[name] as unknown as Globals[Name];
+  if (isNodeMock(timer)) return spareTimers[name] as unknown as Globals[Name];
 
-  // The fakes of later versions of Bun, and Jest's legacy ones, leave node:timers alone.
+  // The fakes of Bun, and Jest's legacy ones, leave node:timers alone.
   const isFake = "clock" in timer || "_isMockFunction" in timer;
   return isFake ? (timers[name] as Globals[Name]) : timer;
 }

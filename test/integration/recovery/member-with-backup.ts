@@ -59,16 +59,11 @@ export class MemberWithBackup {
    * revision.
    */
   async write(keys: readonly string[], options?: EtcdOptions): Promise<number> {
-    // A test also loads this file on Node 22, which cannot parse `await using`.
-    const etcd = await this.start(options);
-    try {
-      let revision = 0;
-      for (const key of keys) revision = await etcd.client.kv.put(key, `value of ${key}`);
-      await this.uploaded(revision);
-      return revision;
-    } finally {
-      await etcd.close();
-    }
+    await using etcd = await this.start(options);
+    let revision = 0;
+    for (const key of keys) revision = await etcd.client.kv.put(key, `value of ${key}`);
+    await this.uploaded(revision);
+    return revision;
   }
 
   uploaded(revision: number): Promise<unknown> {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { exec } from "../../framework/exec.ts";
 import { projectWith } from "../../framework/npm-package.ts";
 import type { Report } from "../../framework/report.ts";
-import { bun, fetchBinary, node, oldestVersion } from "../../framework/runtimes.ts";
+import { fetchBinary, node } from "../../framework/runtimes.ts";
 
 interface Runner {
   readonly name: string;
@@ -61,14 +61,9 @@ test("a store", async () => {
 }
 
 export async function checkFakeTimers(report: Report): Promise<void> {
-  const [newNode, oldNode] = [
-    await fetchBinary(node),
-    await fetchBinary({ ...node, version: oldestVersion(node) }),
-  ];
-  const oldBun = await fetchBinary({ ...bun, version: oldestVersion(bun) });
+  const newNode = await fetchBinary(node);
   const runners: Runner[] = [
     { name: "node:test", command: [newNode, "--test"], prelude: preludes.node },
-    { name: "node:test on the oldest Node", command: [oldNode, "--test"], prelude: preludes.node },
     {
       name: "Vitest",
       command: [newNode, "node_modules/.bin/vitest", "run", "--testTimeout=60000"],
@@ -80,7 +75,6 @@ export async function checkFakeTimers(report: Report): Promise<void> {
       prelude: preludes.jest,
     },
     { name: "Bun", command: [process.execPath, "test", "--timeout=60000"], prelude: preludes.bun },
-    { name: "the oldest Bun", command: [oldBun, "test", "--timeout=60000"], prelude: preludes.bun },
   ];
 
   let project: Promise<string> | undefined;

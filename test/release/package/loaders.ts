@@ -57,8 +57,7 @@ export async function checkLoaders(cwd: string, report: Report): Promise<void> {
       "same.cjs",
       'import("etclite/client").then(({ ClientError }) => console.log(require("etclite").ClientError === ClientError ? "ok" : "copies"));',
     );
-    const oldest = await fetchBinary({ name: "node", version: "22.18.0" });
-    for (const runtime of [[oldest], [newNode], [process.execPath], [await fetchBinary(deno), "run", "-A"]]) {
+    for (const runtime of [[newNode], [process.execPath], [await fetchBinary(deno), "run", "-A"]]) {
       for (const file of ["import.mjs", "require.cjs", "same.cjs"]) await printsOk(file, runtime);
     }
   });

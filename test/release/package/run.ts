@@ -35,8 +35,7 @@ const { values: options } = parseArgs({
 if (options.help) {
   console.log(`usage: npm run suite -- package [options]
   --quick         check only the manifest, the contents, the links and the runtimes' flags, on the existing build of \`npm run pack\`
-  --only REGEX    run the checks whose names match; later checks need "installs" and "Vitest"
-                  "installs|32-bit" runs the package on emulated 32-bit ARM`);
+  --only REGEX    run the checks whose names match; later checks need "installs" and "Vitest"`);
   process.exit(0);
 }
 
@@ -110,7 +109,7 @@ interface Runtime {
 }
 
 const runtimes: Runtime[] = [];
-for (const version of [oldestVersion(bun), bun.version]) {
+for (const version of new Set([oldestVersion(bun), bun.version])) {
   const binary =
     version === process.versions["bun"] ? process.execPath : await fetchBinary({ ...bun, version });
   runtimes.push({ name: `Bun ${version}`, module: [binary], etclite: [binary, "x", "--bun", "etclite"] });
@@ -169,13 +168,12 @@ await report.check("`etclite dev` prints its endpoint and exits on SIGINT", asyn
 });
 
 // A download must not count towards the time limit of a check.
-const node20 = await fetchBinary({ name: "node", version: "20.19.5" });
-const node18 = await fetchBinary({ name: "node", version: "18.20.8" });
+const node24 = await fetchBinary({ name: "node", version: "24.21.0" });
 await report.check(
   "an unsupported Node version gets a one-line error naming the required version",
   async () => {
     const { status, stdout, stderr } = await exec(
-      node20,
+      node24,
       [join(modules, "etclite", "src/cmd/npm/etclite.cjs")],
       {
         cwd: dir,
@@ -183,7 +181,7 @@ await report.check(
     );
     assert.equal(status, 1);
     assert.equal(stdout, "");
-    const message = "etclite needs Node 22.18 or newer, and this is Node 20.19.5.";
+    const message = "etclite needs Node 26.1 or newer, and this is Node 24.21.0.";
     assert.equal(stderr, `${message}\n`);
     for (const args of [
       ["use.js"],
@@ -191,24 +189,22 @@ await report.check(
       ["-e", 'require("etclite/client").connect()'],
       ["-e", 'import("etclite/client").then(({ connect }) => connect())'],
     ]) {
-      const { stderr } = await exec(node20, args, { cwd: dir });
+      const { stderr } = await exec(node24, args, { cwd: dir });
       assert.ok(stderr.includes(`\nError: ${message}\n`) && stderr.length < 2_000, stderr);
     }
-    const older = await exec(node18, ["use.js"], { cwd: dir });
-    assert.match(older.stderr, /^Error: etclite needs Node 22\.18 or newer/m);
   },
 );
 
 const unsupported = [
   {
-    tool: { ...bun, version: "1.4.3" },
+    tool: { ...bun, version: "1.4.5" },
     args: [],
-    message: "etclite needs Bun 1.4.4 or newer, and this is Bun 1.4.3.",
+    message: "etclite needs Bun 1.5 or newer, and this is Bun 1.4.5.",
   },
   {
     tool: { ...deno, version: "2.8.3" },
     args: ["run", "-A"],
-    message: "etclite needs Deno 2.9 or newer, and this is Deno 2.8.3.",
+    message: "etclite needs Deno 2.9.10 or newer, and this is Deno 2.8.3.",
   },
 ];
 for (const { tool, args, message } of unsupported) {

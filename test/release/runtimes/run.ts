@@ -27,11 +27,10 @@ import {
   latestVersion,
   type NpmBinary,
   node,
-  oldestVersion,
 } from "../../framework/runtimes.ts";
 import { scratchDir } from "../../framework/scratch.ts";
 import { testFiles, tierOfFile } from "../../tiers/files.ts";
-import { batchesOf, canParse, dependsOnRuntime } from "./selection.ts";
+import { batchesOf, dependsOnRuntime } from "./selection.ts";
 
 interface Runtime extends NpmBinary {
   /** The arguments that precede the path of a test file. */
@@ -96,18 +95,16 @@ const { values: options, positionals } = parseArgs({
     fast: { type: "boolean", default: false },
     all: { type: "boolean", default: false },
     latest: { type: "boolean", default: false },
-    oldest: { type: "boolean", default: false },
     install: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
   },
 });
 if (options.help) {
-  console.log(`usage: npm run suite -- runtimes [--on bun|deno|node] [--fast | --all] [--latest | --oldest] [--install] [part of a file name ...]
+  console.log(`usage: npm run suite -- runtimes [--on bun|deno|node] [--fast | --all] [--latest] [--install] [part of a file name ...]
   --on NAME   use only this runtime
   --fast      run the files of npm test
   --all       also run the files that do not depend on the runtime; a file name implies this
   --latest    use the latest published Bun, Deno and Node instead of the pinned Deno and Node
-  --oldest    use the oldest supported Bun, Deno and Node
   --install   install the runtimes and exit`);
   process.exit(0);
 }
@@ -122,7 +119,7 @@ const files = testFiles().filter(isSelected);
 
 // The tiers cover the pinned Bun.
 const selected = runtimes.filter(({ name }) =>
-  options.on === undefined ? options.latest || options.oldest || name !== "bun" : options.on === name,
+  options.on === undefined ? options.latest || name !== "bun" : options.on === name,
 );
 const runs = await Promise.all(
   selected.map(async (runtime) => ({ ...(await locate(runtime)), batches: [] as Counts[] })),
@@ -135,7 +132,7 @@ const dir = scratchDir("runtimes");
 let batchCount = 0;
 // All workers take their next batch from this iterator.
 const queue = runs
-  .flatMap((run) => batchesOf(filesFor(run.runtime)).map((batch) => ({ run, batch })))
+  .flatMap((run) => batchesOf(files).map((batch) => ({ run, batch })))
   .toSorted((a, b) => files.indexOf(a.batch[0]!) - files.indexOf(b.batch[0]!))
   .values();
 const durations: { readonly name: string; readonly seconds: number }[] = [];
@@ -168,18 +165,9 @@ finishWith(sumOf(runs.flatMap(({ batches }) => batches)));
  */
 async function locate(pinned: Runtime): Promise<{ runtime: Runtime; binary: string }> {
   const running = pinned.name === "node" ? undefined : process.versions[pinned.name];
-  let version = running ?? pinned.version;
-  if (options.latest) version = await latestVersion(pinned);
-  if (options.oldest) version = oldestVersion(pinned);
+  const version = options.latest ? await latestVersion(pinned) : (running ?? pinned.version);
   const runtime = { ...pinned, version };
   return { runtime, binary: version === running ? process.execPath : await fetchBinary(runtime) };
-}
-
-/** Returns the selected files that `runtime` can parse, and names the others. */
-function filesFor(runtime: Runtime): string[] {
-  const omitted = files.filter((file) => !canParse(runtime, file));
-  for (const file of omitted) console.log(`SKIP ${file}  ${runtime.name} ${runtime.version} cannot parse it`);
-  return files.filter((file) => !omitted.includes(file));
 }
 
 function nameOf(batch: readonly string[]): string {

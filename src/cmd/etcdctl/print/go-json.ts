@@ -46,7 +46,7 @@ export function* goJsonChunks(value: Json): Generator<string> {
   }
 }
 
-/** Node 22 has it, but the type declarations that etclite targets do not. */
+/** Every runtime has it, but the type declarations that etclite targets do not. */
 const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
 
 /** Replaces the values that `JSON.stringify` does not know. */
