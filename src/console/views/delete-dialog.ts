@@ -98,9 +98,12 @@ async function confirmRegardless(expectedCount: number, count: number): Promise<
   const title = isSingle ? "The key has changed" : "The keys have changed";
   const change =
     count === expectedCount
-      ? "Another client has written since the question."
+      ? "Another client has written there since this dialog opened."
       : `The question named ${keysText(expectedCount)}, and now the deletion covers ${keysText(count)}.`;
-  const text = [change, "If you go on, whatever is written until then is deleted too."];
+  const text = [
+    change,
+    "If you go on, the new keys and values are deleted too, as are any that arrive before the deletion starts.",
+  ];
 
   const isConfirmed = await userConfirms({ title, text, button: "Delete anyway", cancel: "Go back" });
   if (!isConfirmed) throw new Error(`not deleted: ${title.toLowerCase()}`);
