@@ -74,13 +74,25 @@ const etcd = await ServerProcess.ready({
   binary: options.etcd ?? (await tool("etcd")),
   dir: join(dir, "etcd"),
 });
+
+/** On a busy host, etcd sometimes omits a line of a stream with several requests. A stream changes nothing. */
+async function sendToEtcd(testCase: Case): Promise<GatewayResponse> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await send(etcd, testCase);
+    } catch (error) {
+      if (testCase.lines === undefined || attempt === 3) throw error;
+    }
+  }
+}
+
 let different = 0;
 let requestCount = 0;
 const random = randomCases(new Random(seed), Number(options.random));
 for (const testCase of [...cases, ...random, ...laterCases]) {
   const [actual, expected] = (await Promise.all(
     [etclite, etcd].map(async (server) =>
-      send(server, testCase).then(
+      (server === etcd ? sendToEtcd(testCase) : send(server, testCase)).then(
         (response) => normalized(response, server),
         (error: unknown) => `no response: ${error}`,
       ),
