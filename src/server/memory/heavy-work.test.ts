@@ -154,6 +154,10 @@ function setUp({
   };
 }
 
+function* oneStep() {
+  yield;
+}
+
 const statesOf = (...calls: { state: string }[]) => calls.map(({ state }) => state);
 
 describe("heavy work with spare memory", () => {
@@ -202,6 +206,20 @@ describe("a large read", () => {
     assert.equal(read.state, "waiting");
     await test.pass(2000);
     assert.deepEqual(statesOf(read, reservation), ["tooManyRequests", "running"]);
+  });
+
+  it("in small steps outlasts a large write that leaves it no room for half a minute", async () => {
+    const test = setUp({ state: 80 });
+    const write = test.reserve(30);
+    const snapshot = test.job("snapshot");
+    test.allocate(10);
+    void test.drive(snapshot, test.heavyWork.steps(snapshot, oneStep()));
+    await test.pass(30_000);
+    assert.deepEqual(statesOf(write, snapshot), ["running", "running"]);
+
+    write.end();
+    await test.pass(100);
+    assert.equal(snapshot.state, "done");
   });
 
   it("that keeps what it has read may wait for more than a minute in all", async () => {

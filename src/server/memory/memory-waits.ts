@@ -11,7 +11,7 @@ import type { RestartableSteps } from "./restartable-steps.ts";
 export const retryMs = 20;
 /** A wait fails after this long without progress. Shorter than the timeout of etcdctl. */
 const quietMsMax = 4_000;
-/** Limits a wait despite progress if its work holds memory, because that keeps other work waiting too. */
+/** Limits a wait despite progress if its work holds much memory, because that keeps other work waiting too. */
 const holdingMsMax = 10_000;
 /** All waits of a call end this long after its first, however often it has started again. */
 const callMsMax = 60_000;
@@ -166,11 +166,11 @@ export class MemoryWaits {
   }
 
   /** Whether a wait has lasted `quietMs` without progress, or too long despite it. */
-  #isOverdue({ bytes, ownBytes }: Growth, sinceMs: number, quietMs: number): boolean {
+  #isOverdue(growth: Growth, sinceMs: number, quietMs: number): boolean {
     const nowMs = this.#clock.monotonicMs();
-    const progressMs = this.#ceiling.exceedsRoom(bytes) ? this.#stateFellMs : this.#progressMs;
+    const progressMs = this.#ceiling.exceedsRoom(growth.bytes) ? this.#stateFellMs : this.#progressMs;
     const isQuiet = nowMs - Math.max(sinceMs, progressMs) >= quietMs;
-    return isQuiet || (ownBytes > 0 && nowMs - sinceMs >= holdingMsMax);
+    return isQuiet || (holdsMuch(growth) && nowMs - sinceMs >= holdingMsMax);
   }
 
   /**
