@@ -5,7 +5,9 @@ import { it } from "node:test";
 import { loadTimeoutMs, patientServerFlags, runConcurrentLoad } from "../../framework/concurrent-load.ts";
 import { startFromSource } from "../../framework/source-server.ts";
 
-it("a fresh server completes bursts of calls on several connections", { timeout: loadTimeoutMs }, async () => {
+it("a fresh server completes bursts of calls on several connections", {
+  timeout: loadTimeoutMs,
+}, async () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-load-"));
   const server = await startFromSource({ dir, flags: patientServerFlags });
   try {
