@@ -42,8 +42,8 @@ export function outermost(prefixes: readonly string[]): string[] {
 }
 
 /**
- * Yields the ranges to read instead of `keys`. kine does not read the end `\0` as "all further keys", and omits
- * keys without an error. So all keys are read as a bounded range, and then the rest, if there is any.
+ * Yields the ranges to read instead of `keys`. kine does not read the end `\0` as "all further keys", and
+ * omits keys without an error. So all keys are read as a bounded range, and then the rest, if there is any.
  * `revisionOf` is called after the first range has been read, and may return 0 for the current revision.
  */
 export async function* boundedParts(

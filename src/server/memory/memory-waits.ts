@@ -11,7 +11,9 @@ import type { RestartableSteps } from "./restartable-steps.ts";
 export const retryMs = 20;
 /** A wait fails after this long without progress. Shorter than the timeout of etcdctl. */
 const quietMsMax = 4_000;
-/** Limits a wait despite progress if its work holds much memory, because that keeps other work waiting too. */
+/**
+ * Limits a wait despite progress if its work holds much memory, because that keeps other work waiting too.
+ */
 const holdingMsMax = 10_000;
 /** All waits of a call end this long after its first, however often it has started again. */
 const callMsMax = 60_000;

@@ -75,7 +75,9 @@ const etcd = await ServerProcess.ready({
   dir: join(dir, "etcd"),
 });
 
-/** On a busy host, etcd sometimes omits a line of a stream with several requests. A stream changes nothing. */
+/**
+ * On a busy host, etcd sometimes omits a line of a stream with several requests. A stream changes nothing.
+ */
 async function sendToEtcd(testCase: Case): Promise<GatewayResponse> {
   for (let attempt = 1; ; attempt++) {
     try {

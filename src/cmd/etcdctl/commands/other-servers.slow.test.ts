@@ -152,7 +152,9 @@ describe("a listing of all keys", () => {
 describe("the keys after the last character", () => {
   const afterText = Buffer.of(0xff, 0xfe);
 
-  /** With `rejection`, it fails a range without an end, unless that is all keys, as kine does on PostgreSQL. */
+  /**
+   * With `rejection`, it fails a range without an end, unless that is all keys, as kine does on PostgreSQL.
+   */
   const routesOf = (keys: readonly Buffer[], rejection?: EtcdError) => ({
     "KV/Range": single((call, message) => {
       const { key: start, range_end: end, count_only } = decode("RangeRequest", message);

@@ -4,12 +4,22 @@ import { jumpRevisions } from "../../../lib/ids.ts";
 import { finish } from "../../../lib/steps.ts";
 import { Prng } from "../../../lib/testing/prng.ts";
 import { BackendCorruptError } from "../../../storage/backend/errors.ts";
-import { bumpedTo } from "../../snapshot/file-rows.ts";
 import { MvccStore } from "../store.ts";
 import { backendsUnderTest } from "../testing/backends.ts";
 import { deliverAll, RecordingSink } from "../testing/recording-sink.ts";
 import { bytes, deleteRequest, indexes, putRequest, term } from "../testing/requests.ts";
 import { WatchHub } from "./watch-hub.ts";
+
+/** The row with which etcdutl bumps the revision. */
+const bumpedTo = (revision) => ({
+  key: "",
+  modRevision: revision,
+  sub: 0,
+  createRevision: revision,
+  version: 1,
+  lease: 0n,
+  value: bytes(""),
+});
 
 async function setUp(context, createBackend) {
   const { backend, dispose } = await createBackend();

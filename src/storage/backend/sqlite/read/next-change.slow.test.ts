@@ -1,4 +1,6 @@
-/** A watcher skips the history up to a key's next change, so a corrupt store must never report a later one. */
+/**
+ * A watcher skips the history up to a key's next change, so a corrupt store must never report a later one.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
