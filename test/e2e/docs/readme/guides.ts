@@ -56,7 +56,10 @@ ${restart("--auth-token=file:")}
 ${withPassword("new", page.take("user passwd root"))}
 unset ETCDCTL_AUTH_JWT_TOKEN
 etclite ctl --user root:new user list`;
-  return script.replaceAll("/etc/etclite/", "").replace("MEMBER-URL", "127.0.0.1:2379");
+  return script
+    .replaceAll("/etc/etclite/", "")
+    .replaceAll("install -o etclite", 'install -o "$(id -u)"')
+    .replace("MEMBER-URL", "127.0.0.1:2379");
 }
 
 /**
