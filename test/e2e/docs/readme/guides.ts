@@ -66,7 +66,7 @@ etclite ctl --user root:new user list`;
  * Stand-ins for the commands of a Debian host, and a configuration file. The systemd suite runs the restores
  * on the real package.
  */
-const debianHost = `mkdir -p etc lib/data backups
+const debianHost = `mkdir -p etc lib/data backups/continuous
 cat > etc/etclite.yml <<END
 data-dir: lib/data
 backup-to: backups/continuous
