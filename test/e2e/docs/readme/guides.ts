@@ -127,13 +127,17 @@ ${page.take("keep-data")}ready; show kept`;
   return withLocalPaths(script);
 }
 
-/** The member has no backup, and halts because its database and a late frame of its WAL are corrupt. */
+/**
+ * The member has neither a backup nor a snapshot of its stop, and halts because its database and a late frame
+ * of its WAL are corrupt.
+ */
 function corruption(page: CodeBlocks): string {
   const script = `${debianHost}sed -i '/^backup-/d' etc/etclite.yml
 echo 'recovery: manual' >> etc/etclite.yml
 systemctl start
 for value in kept corrupt-frame after-the-gap; do etclite ctl put a $value; done
 systemctl stop
+: > lib/data/member/snap/db
 dd if=/dev/zero of=lib/data/member/snap/etclite/store/store.db bs=4096 count=1 conv=notrunc
 LC_ALL=C sed -i s/corrupt-frame/CORRUPT-FRAME/ lib/data/member/wal/*.wal
 launch
