@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { optionalOutput } from "./scripts/programs.ts";
+import { optionalOutput } from "./scripts/run-command.ts";
 // These bring their generated files up to date.
 import "./scripts/api-types.ts";
 import "./scripts/crc32c-kernel.ts";

@@ -12,7 +12,7 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { runOrExit } from "./programs.ts";
+import { runOrExit } from "./run-command.ts";
 
 const output = fileURLToPath(new URL("../src/console/kubernetes/schema.json", import.meta.url));
 const modules = ["k8s.io/api", "k8s.io/apimachinery"];

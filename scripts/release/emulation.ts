@@ -8,7 +8,7 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { extract } from "tar";
-import { optionalOutput } from "../programs.ts";
+import { optionalOutput } from "../run-command.ts";
 import { libc, libcVersion } from "./libc.ts";
 import { root } from "./paths.ts";
 import { writeTar } from "./tar.ts";

@@ -26,7 +26,7 @@ import {
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { aotTargets, canCompileAot, hostTarget } from "../executable.ts";
-import { runOrExit, spawnProgram } from "../programs.ts";
+import { runOrExit, spawnCommand } from "../run-command.ts";
 import { writeTarGz, writeZip } from "./archive.ts";
 import { bun, bundledPackages, type Component } from "./components.ts";
 import { copyDocumentation, shippedDirs } from "./documentation.ts";
@@ -111,7 +111,7 @@ function fileNameOf({ name, target }: Archive): string {
 
 /** Lists the files under `dir` that git tracks. */
 function filesOf(dir: string): string[] {
-  const { status, stdout } = spawnProgram("git", ["ls-files", "-z", dir], { cwd: root });
+  const { status, stdout } = spawnCommand("git", ["ls-files", "-z", dir], { cwd: root });
   if (status !== 0) throw new Error(`git cannot list ${dir}`);
   return stdout.split("\0").filter((path) => path !== "");
 }
@@ -127,7 +127,7 @@ function writeBinary({ target, isAot }: Archive, outfile: string): Component[] {
   }
   const build = isAot ? "--aot" : "--no-aot";
   const metafile = `${outfile}.meta.json`;
-  const { status } = spawnProgram(
+  const { status } = spawnCommand(
     process.execPath,
     ["compile.ts", build, "--target", target.bun, "--outfile", outfile, "--metafile", metafile],
     { cwd: root, stdio: ["ignore", "ignore", "inherit"] },

@@ -21,7 +21,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { unzipSync } from "fflate";
 import { extract } from "tar";
-import { spawnProgram } from "../programs.ts";
+import { spawnCommand } from "../run-command.ts";
 import { arm64Emulator, emulatorHint, findEmulator } from "./emulation.ts";
 import { releaseDir, root } from "./paths.ts";
 import { archivesOf, type Target, targets } from "./targets.ts";
@@ -29,7 +29,7 @@ import { archivesOf, type Target, targets } from "./targets.ts";
 /** The command prefix for running the binary, or the reason why it cannot run on this host. */
 type Runner = readonly string[] | string;
 
-const has = (command: string): boolean => spawnProgram("sh", ["-c", `command -v ${command}`]).status === 0;
+const has = (command: string): boolean => spawnCommand("sh", ["-c", `command -v ${command}`]).status === 0;
 
 const x64Emulator = findEmulator("x86_64");
 /** A 2008 CPU without AVX, which low-end CPUs lacked for much longer. */
@@ -88,7 +88,7 @@ async function checkTarget(
     if (version.status !== 0)
       return `--version: ${(version.stderr || `status ${version.status}`).trim().split("\n").at(-1)}`;
     const checks = ["test/release/compiled/run.ts", "--server", start];
-    const { status, stdout, stderr } = spawnProgram(process.execPath, checks, { cwd: root, env });
+    const { status, stdout, stderr } = spawnCommand(process.execPath, checks, { cwd: root, env });
     return status === 0 ? undefined : (stdout + stderr).trim().split("\n").slice(-8).join("\n");
   } finally {
     rmSync(dir, { recursive: true, force: true });

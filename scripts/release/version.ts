@@ -1,7 +1,7 @@
 /** The version being released: the package version at the checked-out commit. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { spawnProgram } from "../programs.ts";
+import { spawnCommand } from "../run-command.ts";
 import { root } from "./paths.ts";
 
 export interface Version {
@@ -20,7 +20,7 @@ export function currentVersion(): Version {
 export const hasUncommittedChanges = (): boolean => git("status", "--porcelain") !== "";
 
 function git(...args: string[]): string {
-  const { status, stdout, stderr } = spawnProgram("git", args, { cwd: root });
+  const { status, stdout, stderr } = spawnCommand("git", args, { cwd: root });
   if (status !== 0) throw new Error(`git ${args.join(" ")}: ${stderr.trim()}`);
   return stdout.trim();
 }

@@ -30,7 +30,7 @@ function mkdirWithMode(dir, mode) {
   chmodSync(dir, mode);
 }
 
-const nobody = 65_534;
+const otherUserId = 65_534;
 const unsafe = {
   "others can write the code's directory": (code) => chmodSync(code, 0o1777),
   "the group can write the code's directory": (code) => chmodSync(code, 0o775),
@@ -42,10 +42,10 @@ const unsafe = {
     symlinkSync("target", cache);
   },
   ...(process.getuid?.() === 0 && {
-    "another user owns the code": (code) => chownSync(code, nobody, nobody),
+    "another user owns the code": (code) => chownSync(code, otherUserId, otherUserId),
     "another user owns it": (_, cache) => {
       mkdirWithMode(cache, 0o700);
-      chownSync(cache, nobody, nobody);
+      chownSync(cache, otherUserId, otherUserId);
     },
   }),
 };

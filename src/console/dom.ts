@@ -272,8 +272,9 @@ export function showDialog(options: DialogOptions): Promise<void> {
     showReadiness();
   };
   const showWaiting = () => {
-    const isAsking = [...openDialogs.keys()].at(-1) !== dialog;
-    if (fields.inert && !isAsking && !progress.hasChildNodes()) replace(progress, "Waiting for the member…");
+    const isCoveredByDialog = [...openDialogs.keys()].at(-1) !== dialog;
+    if (fields.inert && !isCoveredByDialog && !progress.hasChildNodes())
+      replace(progress, "Waiting for the member…");
   };
   const onsubmit = (event: Event) => {
     event.preventDefault();

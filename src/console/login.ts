@@ -63,7 +63,7 @@ export async function promptForLogin(isRequired: boolean): Promise<void> {
   done.abort();
 }
 
-/** Describes why nobody can log in at this member. Empty if there is no known reason. */
+/** Describes why no user can log in at this member. Empty if there is no known reason. */
 async function findObstacle(): Promise<HTMLElement[]> {
   if (cluster.unresponsiveSince !== undefined) {
     const text = "This member does not respond. Logging in is not possible until it does.";

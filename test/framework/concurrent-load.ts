@@ -8,7 +8,7 @@ const [connections, callsPerBurst, bursts] = [8, 200, 4];
 /** Detects a hang. The time that a burst takes depends on the host. */
 export const loadTimeoutMs = 300_000;
 /** The server's timeout for a request follows from the election timeout, which this sets to its maximum. */
-export const patientServerFlags = ["--election-timeout=50000"];
+export const longTimeoutFlags = ["--election-timeout=50000"];
 
 /**
  * Sends bursts of puts on several connections, and asserts that each put completes with a revision of its

@@ -44,7 +44,7 @@ export async function* watchUntil(
   const usesProgress = !end.hasEvent && (await ordersProgress(call, client));
   const { WatchMultiplexer } = await import("../../client/watch-multiplexer.ts");
   const watcher = new WatchMultiplexer(client);
-  // kine tracks the progress only of the watches that ask for it.
+  // kine tracks the progress only of the watches that request it.
   const watch = watcher.watch({ key, startRevision, progressNotify: usesProgress });
   if (usesProgress) void repeatUntil(watch.ended, () => watcher.requestProgress());
 

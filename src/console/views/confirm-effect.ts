@@ -23,7 +23,7 @@ export async function confirmEffect({ effect, submit, ...options }: EffectQuesti
   };
   show(await effect());
 
-  // A disabled button cannot ask again, so the dialog follows the state that has disabled it.
+  // A disabled button cannot repeat its check, so the dialog follows the state that has disabled it.
   const closed = new AbortController();
   const followObstacle = async (visible: AbortSignal) => {
     await pause(rereadMs, visible);

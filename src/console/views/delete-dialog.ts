@@ -102,7 +102,7 @@ async function confirmRegardless(expectedCount: number, count: number): Promise<
       : `The question named ${keysText(expectedCount)}, and now the deletion covers ${keysText(count)}.`;
   const text = [
     change,
-    "If you go on, the new keys and values are deleted too, as are any that arrive before the deletion starts.",
+    "If you continue, the new keys and values are deleted too, as are any that arrive before the deletion starts.",
   ];
 
   const isConfirmed = await userConfirms({ title, text, button: "Delete anyway", cancel: "Go back" });

@@ -1,4 +1,4 @@
-/** Tests that a write asks before it replaces or revokes anything that the user has not seen. */
+/** Tests that a write prompts before it replaces or revokes anything that the user has not seen. */
 import assert from "node:assert/strict";
 import { postJson } from "../../framework/http.ts";
 import { base64, button, type ConsoleSuite, pressInDialog, screenshots } from "./console-page.ts";
@@ -6,14 +6,14 @@ import { type ClusterScene, checkEach, checkEachInCluster, type Scene } from "./
 
 export async function checkSeenWrites(suite: ConsoleSuite): Promise<void> {
   await checkEach(suite, {
-    "seen: a restore asks before it replaces a version that the history does not list": restoreFromHistory,
-    "seen: a restore from a link to the past asks before it replaces a later version": restoreFromLink,
+    "seen: a restore prompts before it replaces a version that the history does not list": restoreFromHistory,
+    "seen: a restore from a link to the past prompts before it replaces a later version": restoreFromLink,
     "seen: a grant takes no permission away without a question": grants,
     "seen: a reduction takes effect beside another permission on the same key": reduction,
-    "seen: a revocation asks, and asks again if it would take more": revocations,
+    "seen: a revocation prompts, and prompts again if it would take more": revocations,
   });
   await checkEachInCluster(suite, {
-    "seen: a member's removal asks again if the quorum has changed": removal,
+    "seen: a member's removal prompts again if the quorum has changed": removal,
   });
 }
 

@@ -1,11 +1,11 @@
-/** Runs other programs for the scripts. `spawnSync` only returns the error of a program that cannot start. */
+/** Runs other commands for the scripts. `spawnSync` only returns the error of a command that cannot start. */
 import { type SpawnSyncOptions, type SpawnSyncReturns, spawnSync } from "node:child_process";
 
 /**
- * Runs a program to its end, whatever its status. The output is text.
- * @throws Error if the program cannot start, or exceeds a limit in `options`.
+ * Runs a command to its end, whatever its status. The output is text.
+ * @throws Error if the command cannot start, or exceeds a limit in `options`.
  */
-export function spawnProgram(
+export function spawnCommand(
   command: string,
   args: readonly string[],
   options: SpawnSyncOptions = {},
@@ -15,7 +15,7 @@ export function spawnProgram(
   return result;
 }
 
-/** Runs a program that prints its own errors, and exits if it fails. */
+/** Runs a command that prints its own errors, and exits if it fails. */
 export function runOrExit(command: string, args: readonly string[], options: SpawnSyncOptions): void {
   const { error, status, signal } = spawnSync(command, args, options);
   if (error) console.error(`cannot run ${command}: ${error.message}`);
@@ -24,7 +24,7 @@ export function runOrExit(command: string, args: readonly string[], options: Spa
   if (status !== 0) process.exit(status ?? 1);
 }
 
-/** Returns the trimmed output of a program that the script can do without, or undefined if it fails. */
+/** Returns the trimmed output of a command that the script can do without, or undefined if it fails. */
 export function optionalOutput(command: string, args: readonly string[], cwd?: string): string | undefined {
   const { status, stdout } = spawnSync(command, args, { cwd, encoding: "utf8" });
   return status === 0 ? stdout.trim() : undefined;
